@@ -11,6 +11,9 @@ const SERVICE_TYPES: [&str; 3] = ["LoadBalancer", "NodePort", "ClusterIP"];
 pub(crate) fn add_managed(schema: &mut schemars::Schema) {
     if let Some(fields) = schema.get_mut("properties").and_then(Value::as_object_mut) {
         fields.insert("managed".to_owned(), build_schema());
+        let keep = "A route or Gateway whose generation Tyk serves stays Accepted during a fault, which goes into the condition `routewright.dev/Reconciled`. Managed data planes always do that. Counts only in the context of a GatewayClass.";
+        let keep = json!({"description": keep, "type": "boolean", "nullable": true});
+        fields.insert("keepAccepted".to_owned(), keep);
     }
 }
 

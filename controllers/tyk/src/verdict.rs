@@ -152,6 +152,8 @@ pub struct GatewayVerdict {
     pub addresses: Vec<(&'static str, String)>,
     /// The context that names the Service cannot be read, so addresses that the status has already stay.
     pub keeps_addresses: bool,
+    /// Only a context is at fault, so a generation that was accepted stays accepted.
+    pub may_stay_accepted: bool,
     /// One per spec listener, in order.
     pub listeners: Vec<ListenerVerdict>,
     /// Events that hold while the Gateway looks like this (no data-plane context, …).
@@ -323,7 +325,7 @@ pub struct RouteVerdict {
     /// The same for Gateways without a connection; `None` unless one of those APIs must be protected.
     pub unplanned: Option<Box<UnplannedLeaves>>,
     /// Events that hold while the route looks like this (a reserved path, overlapping hosts, …).
-    pub notices: Vec<Notice>,
+    pub notices: Box<[Notice]>,
 }
 
 impl RouteVerdict {
@@ -400,6 +402,8 @@ pub struct ParentVerdict {
     pub gateway: Key,
     /// Accepted and ResolvedRefs always; PartiallyInvalid only while True.
     pub conditions: Vec<Condition>,
+    /// No fault has withdrawn the parent's APIs, and its class asks that a served generation stays accepted.
+    pub may_stay_accepted: bool,
 }
 
 /// The action to take for the APIs of a route on one Gateway.

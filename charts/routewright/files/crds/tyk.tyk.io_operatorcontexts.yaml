@@ -349,6 +349,12 @@ spec:
                     description: The gateways set `http_server_options.enable_websockets`.
                     type: boolean
                 type: object
+              keepAccepted:
+                description: >-
+                  A route or Gateway whose generation Tyk serves stays Accepted during a fault,
+                  which goes into the condition `routewright.dev/Reconciled`. Managed data planes
+                  always do that. Counts only in the context of a GatewayClass.
+                type: boolean
               managed:
                 description: >-
                   Gives each Gateway of the class its own Tyk. Needs `--enable-tyk-managed`, and

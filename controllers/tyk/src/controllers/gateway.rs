@@ -14,6 +14,7 @@ use serde_json::{Map, Value, json};
 
 use super::{
     handshakes::Handshakes,
+    last_served::{RECONCILED, keep_object_accepted},
     replicas::report_replicas,
     report::{AWAIT_ROUTES, report_without_status, to_note},
 };
@@ -35,6 +36,7 @@ pub const CONTRACT: StatusContract = StatusContract {
         "OverlappingTLSConfig",
         crate::model::INSECURE_MODE,
         REPLICAS_IN_SYNC,
+        RECONCILED,
     ],
     fields: &["addresses", "listeners", "attachedListenerSets"],
     mode: StatusMode::Force,
@@ -82,6 +84,9 @@ impl Controller for GatewayController {
             .field("addresses", kept.map_or(addresses, StatusField::Set))
             .field("attachedListenerSets", sets);
         report.conditions = gateway.conditions.clone();
+        if gateway.may_stay_accepted {
+            keep_object_accepted(&mut report.conditions, object);
+        }
         report.notes = gateway.notices.iter().map(to_note).collect();
         let key = object.key();
         let ports = (&key, gateway.ports.find_served());

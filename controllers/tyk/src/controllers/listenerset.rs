@@ -5,7 +5,9 @@ use reconcile_kit::{
     Controller, End, Outcome, Plan, ReconcileError, Report, Request, status::StatusContract,
 };
 
-use super::{gateway, handshakes::Handshakes, report::report_without_status};
+use super::{
+    gateway, handshakes::Handshakes, last_served::keep_object_accepted, report::report_without_status,
+};
 use crate::{
     index::{Answer, Index, WatchedListenerSet},
     verdict::{ListenerSetVerdict, PortDemand},
@@ -40,6 +42,11 @@ impl Controller for ListenerSetController {
         };
         let mut report = Report::new(Outcome::Done);
         report.conditions = set.conditions.clone();
+        if set.conditions.iter().any(|one| one.reason == "ParentNotAccepted")
+            && matches!(self.0.gateway(&set.gateway), Answer::Known(gateway) if gateway.may_stay_accepted)
+        {
+            keep_object_accepted(&mut report.conditions, object);
+        }
         let demand = match self.0.ports(&set.gateway) {
             Answer::Known(demand) => demand,
             Answer::None | Answer::Pending(..) => PortDemand::None,

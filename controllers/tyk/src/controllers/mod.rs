@@ -10,6 +10,7 @@ pub mod gatewayclass;
 mod handover;
 mod handshakes;
 pub mod httproute;
+pub mod last_served;
 mod listenerset;
 pub mod managed;
 mod ports;

@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// The conditions that are counted.
-const CONDITIONS: [&str; 7] = [
+const CONDITIONS: [&str; 8] = [
     "Accepted",
     "Connected",
     "PartiallyInvalid",
@@ -28,6 +28,7 @@ const CONDITIONS: [&str; 7] = [
     "ResolvedRefs",
     crate::access::demands::AUTHENTICATION,
     crate::model::LIMITED,
+    super::last_served::RECONCILED,
 ];
 
 /// The reasons of those conditions. Any other reason counts as `Other`, because another client can write a status too.

@@ -19,7 +19,7 @@ use super::{
 use crate::{
     objects::Key,
     translate::identity,
-    verdict::{ApiPlan, Disposition, Dispositions, ParentVerdict, RouteVerdict},
+    verdict::{ApiPlan, Disposition, Dispositions, ParentVerdict, RouteVerdict, Spared},
 };
 
 /// How many dropped rules are listed: as many as a route has.
@@ -32,7 +32,7 @@ type Acceptance = (Condition, Option<Condition>);
 pub(super) fn finish(draft: Draft, claims: &Claims) -> (RouteAnswer, Vec<Offer>) {
     let own_claims = draft.claims();
     let mut verdict = RouteVerdict {
-        notices: draft.notices,
+        notices: draft.notices.into(),
         ..RouteVerdict::default()
     };
     let mut dispositions = BTreeMap::new();
@@ -56,6 +56,15 @@ pub(super) fn finish(draft: Draft, claims: &Claims) -> (RouteAnswer, Vec<Offer>)
         let known = dispositions.entry(parent.gateway.clone()).or_insert(disposition);
         *known = stronger(*known, disposition);
         let is_served = accepted.reason == "Accepted";
+        let mut leaves = draft
+            .gateways
+            .get(&parent.gateway)
+            .into_iter()
+            .flat_map(|one| &one.leaves);
+        let is_kept =
+            disposition == Disposition::Keep && leaves.all(|(leaf, _)| leaf.spared != Some(Spared::Nothing));
+        let may_stay_accepted =
+            parent.keeps_accepted && !parent.listeners.is_empty() && (is_served || is_kept);
         let mut conditions = vec![accepted, draft.resolved.clone()];
         conditions.extend(partially);
         let gateway = draft.gateways.get(&parent.gateway).filter(|_| is_served);
@@ -64,6 +73,7 @@ pub(super) fn finish(draft: Draft, claims: &Claims) -> (RouteAnswer, Vec<Offer>)
             parent: parent.parent.clone(),
             gateway: parent.gateway.clone(),
             conditions,
+            may_stay_accepted,
         });
     }
     let mut offers = Vec::new();

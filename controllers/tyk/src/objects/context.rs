@@ -23,6 +23,8 @@ pub struct OperatorContext {
     /// spec.secretRef: name, and namespace if written (default: the context's own).
     pub(crate) secret_ref: Option<(String, Option<String>)>,
     pub(crate) data_plane: Option<DataPlane>,
+    /// spec.keepAccepted
+    pub(crate) keeps_accepted: bool,
     /// Fields that do not decode, except those of the connection. Any of them makes the context unreadable.
     pub(crate) problems: Vec<Problem>,
     /// Fields of the connection (`env`, `secret_ref`) that do not decode. Any of them makes a class's context unreadable.
@@ -87,6 +89,7 @@ impl OperatorContext {
             let env_problems = context.env.iter().flat_map(|env| env.problems.clone());
             context.connection_problems = env_problems.chain(problems).collect();
             context.secret_ref = secret_ref;
+            context.keeps_accepted = spec.field("keepAccepted").decode::<Option<bool>>() == Some(true);
             let plane = spec.field("dataPlane");
             context.data_plane = plane.is_set().then(|| DataPlane {
                 service_ref: read_reference(plane.field("serviceRef")),

@@ -10,6 +10,7 @@ use reconcile_kit::status::progress::RECONCILING;
 pub use routewright_tyk::controllers::gatewayclass::FINALIZER as CLASS_FINALIZER;
 use routewright_tyk::{
     annotation::TykPlace,
+    controllers::last_served::RECONCILED,
     controllers::{
         connectivity::{CONNECTED, is_own_condition},
         definition::owns_accepted,
@@ -277,6 +278,7 @@ impl Cleaner<'_> {
                     INSECURE_MODE,
                     REPLICAS_IN_SYNC,
                     DATA_PLANE_READY,
+                    RECONCILED,
                 ],
                 &fields.collect::<Vec<_>>(),
             )
@@ -296,7 +298,9 @@ impl Cleaner<'_> {
     /// Restores the initial status of the ListenerSets of these Gateways.
     async fn reset_listener_sets(&mut self, gateways: &BTreeSet<Key>) -> Result<(), kube::Error> {
         let api = Objects::of_gateway_api(self.client, "ListenerSet");
-        let patch = |set: &DynamicObject| build_withdrawal(set, &["Accepted", "Programmed"], &["listeners"]);
+        let patch = |set: &DynamicObject| {
+            build_withdrawal(set, &["Accepted", "Programmed", RECONCILED], &["listeners"])
+        };
         api.for_each_page(async |page| {
             for set in page {
                 let decoded = serde_json::to_value(&set)

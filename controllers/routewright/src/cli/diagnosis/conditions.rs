@@ -1,7 +1,7 @@
 //! Turns the conditions of an object into links. Works for any type of condition, also one that this build does not know.
 
 use reconcile_kit::status::progress::RECONCILING;
-use routewright_tyk::access::demands::AUTHENTICATION;
+use routewright_tyk::{access::demands::AUTHENTICATION, controllers::last_served::RECONCILED};
 use serde_json::Value;
 
 use super::{
@@ -23,7 +23,7 @@ pub fn judge(condition: &Value) -> Health {
         ("Conflicted" | "PartiallyInvalid" | "OverlappingTLSConfig" | "Degraded" | "Stalled", _)
         | (_, "True") => Health::Ok,
         ("Ready" | "WebsiteExposed" | "Accepted" | "Programmed" | "ResolvedRefs", _)
-        | ("Connected", "False") => Health::Broken,
+        | ("Connected" | RECONCILED, "False") => Health::Broken,
         _ => Health::Warning,
     }
 }
@@ -84,7 +84,7 @@ pub fn summarize(conditions: &[Value]) -> (Health, &str) {
 fn sort_causes_first(conditions: &[Value]) -> Vec<&Value> {
     let mut sorted: Vec<&Value> = conditions.iter().collect();
     sorted.sort_by_key(|condition| match condition.text("type") {
-        "Ready" | "Accepted" => 0,
+        "Ready" | "Accepted" | RECONCILED => 0,
         "Programmed" | "WebsiteExposed" => 2,
         _ => 1,
     });
@@ -141,4 +141,25 @@ pub fn explain_conditions(subject: &str, table: &str, object: &Value, conditions
         links.push(link);
     }
     links
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_fault_of_a_route_that_stays_accepted_counts_as_before() {
+        let fault =
+            |type_: &str| json!({"type": type_, "status": "False", "reason": "BaseDocumentUnresolved"});
+        let accepted = json!({"type": "Accepted", "status": "True", "reason": "Accepted"});
+        let (refused, kept) = ([fault("Accepted")], [accepted, fault(RECONCILED)]);
+        assert_eq!(summarize(&kept), (Health::Broken, "BaseDocumentUnresolved"));
+        let [before, now] = [&refused[..], &kept[..]].map(|conditions| {
+            let link = explain_conditions("r", "HTTPRoute", &Value::Null, conditions).pop();
+            format!("{:?}", link.unwrap().remedy.unwrap())
+        });
+        assert_eq!(now, before);
+    }
 }

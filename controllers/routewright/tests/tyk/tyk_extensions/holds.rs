@@ -10,6 +10,7 @@ use std::{
     time::Duration,
 };
 
+use routewright_tyk::controllers::last_served::RECONCILED;
 use routewright_tyk_double::{Double, Running, Switches};
 use serde_json::{Value, json};
 
@@ -62,17 +63,20 @@ impl Traffic {
     }
 }
 
+/// Describes a condition of a route.
+fn read_route(site: &Operated, route: &str, type_: &str) -> String {
+    let route = site.server.get("HTTPRoute", "shop", route).unwrap();
+    describe_condition(&route["status"]["parents"][0]["conditions"], type_)
+}
+
+/// Waits for the reason of a route's fault, whichever condition has it, or for that of Accepted.
 fn await_reason(site: &Operated, route: &str, reason: &str) {
     await_text(reason, || {
-        let route = site.server.get("HTTPRoute", "shop", route).unwrap();
-        let conditions = route["status"]["parents"][0]["conditions"].as_array();
-        let accepted = conditions
+        let mut both = [RECONCILED, "Accepted"]
             .into_iter()
-            .flatten()
-            .find(|one| one["type"] == "Accepted");
-        accepted.map_or_else(String::new, |one| {
-            format!("{}: {}", one["reason"], one["message"]).replace('"', "")
-        })
+            .map(|type_| read_route(site, route, type_));
+        let found = both.find_map(|text| Some(text.split_once(' ')?.1.to_owned()));
+        found.unwrap_or_default()
     });
 }
 
@@ -190,6 +194,12 @@ fn play(site: &mut Operated, address: &str, mistake: impl Fn(&Operated), repair:
     assert_eq!(visit(site.http, "edited", "/a"), "echo");
     assert_ne!(visit(site.http, "new", "/a"), "echo");
     assert_eq!(read_address(site), address);
+    // And only a managed data plane keeps the served generation accepted
+    let accepted = if site.manages_data_planes { "True" } else { "False" };
+    assert!(read_route(site, "steady", "Accepted").starts_with(accepted));
+    for route in ["new", "edited", "granted"] {
+        await_text("False NoMatchingParent", || read_route(site, route, "Accepted"));
+    }
     // When it is repaired, then the new route is served, and no request to the untouched one has failed
     repair(site);
     await_reason(site, "steady", "Accepted");
@@ -494,6 +504,9 @@ fn protect_meanwhile(site: &Operated, port: u16, mistake: impl Fn(&Operated), re
     create("tyk.tyk.io/v1alpha1", "TykOasApiDefinition", "keys", spec);
     // Then those paths close, and the others answer as before
     await_all(&open[1..], "500");
+    for route in &open[1..] {
+        await_text("False", || read_route(site, route, "Accepted"));
+    }
     assert_eq!(visit(port, "filtered", "/a"), "echo");
     assert_eq!(visit(port, "steady", "/b"), "echo");
     assert_eq!(visit(port, "keyed", "/b"), "401");
@@ -547,5 +560,92 @@ fn authentication_closes_an_open_api_without_extensions_while_the_context_of_the
             |site| _ = site.server.delete("OperatorContext", "tyk", "main"),
             |site| _ = site.server.create(context.clone()),
         );
+    });
+}
+
+#[test]
+fn a_served_generation_stays_accepted_on_request_and_another_condition_has_the_fault() {
+    on_each_tyk(&json!({}), |site| {
+        site.edit_context(json!({"keepAccepted": true}));
+        serve_routes(site);
+        let document = json!({"openapi": "3.0.3", "info": {"title": "t", "version": "1"}, "paths": {}, "x-tyk-api-gateway": {}});
+        let map = json!({"apiVersion": "v1", "kind": "ConfigMap",
+            "metadata": {"namespace": "shop", "name": "base"}, "data": {"oas": document.to_string()}});
+        site.server.create(map.clone());
+        site.server.create(yaml(
+            "{apiVersion: tyk.tyk.io/v1alpha1, kind: TykOasApiDefinition, metadata: {namespace: shop, name: base}, spec: {
+             tykOAS: {configmapRef: {name: base, keyName: oas}}, targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: steady}]}}",
+        ));
+        await_text("true", || {
+            json!(site.list_documents())
+                .to_string()
+                .contains("shop/base")
+                .to_string()
+        });
+        await_reason(site, "steady", "Accepted");
+        let read_accepted = |site: &Operated| {
+            site.server.get("HTTPRoute", "shop", "steady").unwrap()["status"]["parents"][0]["conditions"]
+                .as_array()
+                .unwrap()
+                .iter()
+                .find(|one| one["type"] == "Accepted")
+                .cloned()
+        };
+        let (before, traffic) = (read_accepted(site), Traffic::start(site.http));
+        let expect = |site: &Operated, fault: &str| {
+            await_text(fault, || read_route(site, "steady", RECONCILED));
+            assert_eq!(read_accepted(site), before);
+        };
+        // When the ConfigMap of its definition goes
+        site.server.delete("ConfigMap", "shop", "base");
+        expect(site, "False BaseDocumentUnresolved");
+        site.server.create(map);
+        expect(site, "none");
+        // When the class's context is invalid, then the Gateway stays accepted too
+        site.edit_context(json!({"dataPlane": {"tags": [" "]}}));
+        expect(site, "False NoMatchingParent");
+        await_text("False Invalid", || read_condition(site, RECONCILED));
+        assert!(read_condition(site, "Accepted").starts_with("True"));
+        site.edit_context(json!({"dataPlane": {"tags": ["main"]}}));
+        expect(site, "none");
+        await_text("none", || read_condition(site, RECONCILED));
+        // When the connection's Secret goes, also under a new process
+        site.server.delete("Secret", "tyk", "credential");
+        expect(site, "False EnvironmentUnresolved");
+        site.stop();
+        site.start();
+        // Then an edited generation is not accepted
+        site.server.edit(
+            "HTTPRoute",
+            "shop",
+            "edited",
+            tyk_objects::paths(&["/a", "/b", "/c"]),
+        );
+        await_text("False EnvironmentUnresolved", || {
+            read_route(site, "edited", "Accepted")
+        });
+        assert_eq!(read_route(site, "edited", RECONCILED), "none");
+        expect(site, "False EnvironmentUnresolved");
+        // When Tyk refuses the credential, and the backend of the route moves
+        let mut secret = tyk_objects::secret("credential");
+        let right = secret["data"]["TYK_AUTH"].take();
+        secret["data"]["TYK_AUTH"] = json!(k8s_openapi::ByteString("wrong".into()));
+        site.server.create(secret);
+        let moved: std::net::SocketAddr = Echo::start("echo").authority.parse().unwrap();
+        site.server.edit(
+            "EndpointSlice",
+            "shop",
+            "echo",
+            json!({"ports": [{"port": moved.port()}]}),
+        );
+        expect(site, "False TranslationFailed");
+        site.server.edit(
+            "Secret",
+            "tyk",
+            "credential",
+            json!({"data": {"TYK_AUTH": right}}),
+        );
+        expect(site, "none");
+        traffic.assert_none_failed();
     });
 }

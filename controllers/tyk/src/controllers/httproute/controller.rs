@@ -19,6 +19,7 @@ use crate::{
     annotation::RecordedIds,
     controllers::{
         access::PolicyBoard,
+        last_served::{RECONCILED, keep_accepted},
         report::{report_failure, to_note},
     },
     index::{
@@ -26,6 +27,7 @@ use crate::{
         cached::{GrpcMarker, Marker, RouteMarker},
     },
     markers,
+    objects::Key,
     translate::Owner,
     verdict::{ParentVerdict, RouteVerdict},
 };
@@ -39,6 +41,7 @@ pub const CONTRACT: StatusContract = StatusContract {
         "PartiallyInvalid",
         crate::access::demands::AUTHENTICATION,
         crate::model::LIMITED,
+        RECONCILED,
     ],
     fields: &[FIELD],
     mode: StatusMode::Patch,
@@ -60,6 +63,19 @@ pub struct RoutePlan {
     pub(super) is_observed: bool,
     /// Holds provided that Tyk serves all APIs. Empty for a route that is being deleted or has none of our parents.
     pub(super) verdict: Arc<RouteVerdict>,
+}
+
+impl RoutePlan {
+    /// Whether the route still has APIs on a Gateway, and nothing shows that Tyk has stopped serving one.
+    fn still_serves(&self, gateway: &Key, result: &SyncResult) -> bool {
+        let is_recorded = |id: &String| result.recorded.places().any(|(_, ids)| ids.contains(id));
+        let mut wanted = self.wanted.apis.iter().filter(|api| api.gateway == *gateway);
+        let has_apis = match self.verdict.keep.get(gateway) {
+            Some(kept) => kept.iter().any(is_recorded),
+            None => wanted.any(|api| is_recorded(&api.id)),
+        };
+        has_apis && !result.unserved.contains(gateway)
+    }
 }
 
 /// Tyk's answers to a [`RoutePlan`].
@@ -175,7 +191,15 @@ impl<M: RouteKind> Controller for RouteController<M> {
             // A route that is being deleted needs no status; an event reports what blocks the deletion.
             Report::untouched(outcome.clone())
         } else {
-            let judge = |verdict: &ParentVerdict| (verdict.parent.clone(), result.conditions(verdict));
+            let judge = |verdict: &ParentVerdict| {
+                let mut conditions = result.conditions(verdict);
+                if verdict.may_stay_accepted && plan.still_serves(&verdict.gateway, result) {
+                    let status = route.status_field(FIELD);
+                    let live = entries::list_conditions(status.as_ref(), controller, &verdict.parent);
+                    keep_accepted(&mut conditions, live, route.meta().generation);
+                }
+                (verdict.parent.clone(), conditions)
+            };
             let entries =
                 entries::build_entries(controller, plan.verdict.parents.iter().map(judge).collect());
             Report::new(outcome.clone()).field(FIELD, StatusField::Entries(entries))

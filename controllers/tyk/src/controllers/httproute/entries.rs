@@ -3,7 +3,7 @@
 use reconcile_kit::{Condition, Entries, Entry, Limits};
 use serde_json::{Map, Value, json};
 
-use crate::{objects::route::ParentRef, verdict::ParentVerdict};
+use crate::{controllers::last_served::RECONCILED, objects::route::ParentRef, verdict::ParentVerdict};
 
 pub(super) const FIELD: &str = "parents";
 const CONTROLLER: &str = "controllerName";
@@ -57,7 +57,6 @@ pub(super) fn is_confirmed(
     parents: &[ParentVerdict],
     generation: Option<i64>,
 ) -> bool {
-    let live = live.and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
     let accepted = |parent: &&ParentVerdict| {
         let mut conditions = parent.conditions.iter();
         conditions.any(|c| c.type_ == "Accepted" && c.status == true.into())
@@ -65,18 +64,32 @@ pub(super) fn is_confirmed(
     let mut served = parents.iter().filter(accepted).peekable();
     served.peek().is_some()
         && served.all(|parent| {
-            let identity = format_parent_ref(&parent.parent);
-            let of = |entry: &&Value| {
-                entry.get(CONTROLLER).and_then(Value::as_str) == Some(controller)
-                    && entry.get(PARENT) == Some(&identity)
-            };
-            live.iter().find(of).is_some_and(|entry| {
-                parent
+            let written = list_conditions(live, controller, &parent.parent);
+            let has_fault = written
+                .iter()
+                .any(|one| one.get("type").is_some_and(|type_| type_ == RECONCILED));
+            !has_fault
+                && parent
                     .conditions
                     .iter()
-                    .all(|c| has_condition(entry, c, generation))
-            })
+                    .all(|c| has_condition(written, c, generation))
         })
+}
+
+/// Returns the conditions of this controller's entry for a parent. `live`: `status.parents`.
+pub(super) fn list_conditions<'a>(
+    live: Option<&'a Value>,
+    controller: &str,
+    parent: &ParentRef,
+) -> &'a [Value] {
+    let identity = format_parent_ref(parent);
+    let mut entries = live.and_then(Value::as_array).into_iter().flatten();
+    let entry = entries.find(|entry| {
+        entry.get(CONTROLLER).and_then(Value::as_str) == Some(controller)
+            && entry.get(PARENT) == Some(&identity)
+    });
+    let conditions = entry.and_then(|entry| entry.get("conditions")?.as_array());
+    conditions.map_or(&[], Vec::as_slice)
 }
 
 /// Whether an entry of this controller reports on this generation, whatever it says. `live`: `status.parents`.
@@ -89,17 +102,15 @@ pub(super) fn is_observed(live: Option<&Value>, controller: &str, generation: Op
         .any(|condition| condition.get("observedGeneration").and_then(Value::as_i64) == generation)
 }
 
-fn has_condition(entry: &Value, wanted: &Condition, generation: Option<i64>) -> bool {
-    let conditions = entry.get("conditions").and_then(Value::as_array);
-    let is = |condition: &&Value| {
+fn has_condition(conditions: &[Value], wanted: &Condition, generation: Option<i64>) -> bool {
+    conditions.iter().any(|condition| {
         let text = |key: &str| condition.get(key).and_then(Value::as_str).unwrap_or_default();
         text("type") == wanted.type_
             && text("status") == wanted.status.as_str()
             && text("reason") == wanted.reason
             && text("message") == wanted.message
             && condition.get("observedGeneration").and_then(Value::as_i64) == generation
-    };
-    conditions.is_some_and(|conditions| conditions.iter().find(is).is_some())
+    })
 }
 
 #[cfg(test)]
@@ -118,6 +129,7 @@ mod tests {
 
     fn verdict(name: &str, accepted: bool, message: &str) -> ParentVerdict {
         ParentVerdict {
+            may_stay_accepted: false,
             parent: parent(name),
             gateway: Key::new("infra", name),
             conditions: vec![Condition::new(
@@ -167,6 +179,12 @@ mod tests {
         ] {
             assert!(!confirms(live.clone()), "{live}");
         }
+        let mut kept = live("ours", "edge", 3);
+        kept["conditions"][0]["type"] = json!(RECONCILED);
+        assert!(
+            !confirms(json!([kept])),
+            "accepted only for its earlier documents"
+        );
         let more = [verdict("edge", true, "2 APIs")];
         let live = json!([live("ours", "edge", 3)]);
         assert!(

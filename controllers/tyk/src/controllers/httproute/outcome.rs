@@ -42,6 +42,8 @@ pub(super) struct SyncResult {
     troubles: BTreeMap<Key, (&'static str, Vec<String>)>,
     /// Ids that Tyk does not serve as wanted.
     pub(super) troubled: BTreeSet<String>,
+    /// The Gateways on which an API is known to be missing or closed.
+    pub(super) unserved: BTreeSet<Key>,
     notes: Vec<Note>,
     /// Places that no context leads to, each with the number of APIs to delete and the cause.
     blocked: Vec<(TykPlace, usize, String)>,
@@ -93,6 +95,9 @@ impl SyncResult {
                 continue;
             };
             self.troubled.insert(write.api.id.to_string());
+            if !matches!(trouble, Trouble::Failed(_)) {
+                self.unserved.insert(write.gateway.clone());
+            }
             let why = match trouble {
                 Trouble::Foreign { owner } => {
                     self.failures.push(ErrorClass::Foreign);
@@ -153,6 +158,8 @@ impl SyncResult {
     pub(super) fn record_standbys(&mut self, due: &DueStandbys) {
         self.failures
             .extend(due.is_unsure.then_some(ErrorClass::Transient));
+        self.unserved
+            .extend(due.apis.iter().map(|api| api.gateway.clone()));
         let labels: BTreeSet<String> = due.apis.iter().map(|api| api.label.clone()).collect();
         if !labels.is_empty() {
             let message = format!(
@@ -455,6 +462,7 @@ mod tests {
 
     fn parent(gateway: &str, accepted: bool) -> ParentVerdict {
         ParentVerdict {
+            may_stay_accepted: false,
             parent: ParentRef::default(),
             gateway: Key::new("infra", gateway),
             conditions: vec![

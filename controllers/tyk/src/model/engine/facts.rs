@@ -83,6 +83,8 @@ pub(in crate::model) struct ClassFacts {
     pub(in crate::model) context: Option<Key>,
     /// That context has `spec.dataPlanes`, but `data-planes` is not enabled.
     pub(in crate::model) ignores_entries: bool,
+    /// That context asks that served generations stay accepted during a fault. It need not be valid.
+    pub(in crate::model) keeps_accepted: bool,
     /// Each Gateway gets its own Tyk with these settings. The class itself then has no connection.
     pub(in crate::model) managed: Option<Arc<ManagedSettings>>,
 }
@@ -110,6 +112,8 @@ pub(in crate::model) struct GatewayFacts {
     pub(in crate::model) connection: Result<Arc<Connection>, Unusable>,
     /// Why the APIs of the Gateway's routes only stay as they are: a context is missing or invalid.
     pub(in crate::model) hold: Option<String>,
+    /// Served generations stay accepted during a fault.
+    pub(in crate::model) keeps_accepted: bool,
     /// The Tyk behind the connection, as claims compare it.
     pub(in crate::model) site: Option<Arc<str>>,
     /// Segment tags.

@@ -133,6 +133,7 @@ fn resolve_context(
         entries: Vec::new(),
         context: None,
         ignores_entries: false,
+        keeps_accepted: find_unchecked(view, class).is_some_and(|context| context.keeps_accepted),
         managed: None,
     }
 }
@@ -190,11 +191,16 @@ fn resolve_entries(
     entries
 }
 
+/// Returns the context of a class, valid or not.
+fn find_unchecked<'a>(view: &View<'a>, class: &GatewayClass) -> Option<&'a OperatorContext> {
+    let parameters = class.parameters.as_ref().filter(|found| is_context_ref(found))?;
+    view.context(&Key::new(parameters.namespace.as_ref()?, &parameters.name))
+}
+
 /// Returns the entries of an invalid context as far as they can be read, each as unusable as the class. The ids of the APIs that
 /// stay meanwhile depend on their ports.
 fn salvage_entries(view: &View<'_>, class: &GatewayClass, unusable: &ClassFacts) -> Option<Vec<PlaneEntry>> {
-    let parameters = class.parameters.as_ref().filter(|found| is_context_ref(found))?;
-    let context = view.context(&Key::new(parameters.namespace.as_ref()?, &parameters.name))?;
+    let context = find_unchecked(view, class)?;
     let mut entries = resolve_entries(view, class, context, unusable, &mut Vec::new());
     for entry in &mut entries {
         entry.class = unusable.clone();

@@ -66,11 +66,7 @@ pub(in crate::model) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &Cla
         addresses::report_ignored(gateway, &addresses, &mut programmed);
     }
     let GatewayAccess { connection, hold } = GatewayAccess::decide(gateway, class, refused);
-    // An entry of `spec.dataPlanes` gives the Gateway a data plane, even if no context has `spec.dataPlane`.
-    let notices = notices(class, plane.as_ref())
-        .into_iter()
-        .filter(|_| entry.is_none() || plane.is_some());
-    let notices = notices.chain(warn_of_ignored_entries(class, own)).collect();
+    let notices = list_notices(class, entry, plane.as_ref(), own);
     let (verdicts, mut facts) = listeners.into_iter().map(|l| (l.verdict, l.facts)).unzip();
     let is_programmed = programmed.status == true.into();
     let sets = sets
@@ -84,6 +80,7 @@ pub(in crate::model) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &Cla
             conditions: [vec![accepted, programmed], of_tls].concat(),
             addresses,
             keeps_addresses: is_held && own_plane.is_none(),
+            may_stay_accepted: is_held && class.keeps_accepted,
             listeners: verdicts,
             notices,
             ports: PortDemand::None,
@@ -95,6 +92,7 @@ pub(in crate::model) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &Cla
             site: connection.as_deref().ok().map(claims::site),
             connection,
             hold,
+            keeps_accepted: class.keeps_accepted,
             tags: plane.and_then(|plane| plane.tags).unwrap_or_default().1.into(),
             abilities: class.abilities,
             has_own_ports: own_plane.is_some() || entry.is_some_and(|entry| !entry.ports.is_empty()),
@@ -107,6 +105,19 @@ pub(in crate::model) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &Cla
     };
     answer.verdict.ports = port_apis::take_ports(&mut answer.facts);
     answer
+}
+
+fn list_notices(
+    class: &ClassFacts,
+    entry: Option<&PlaneEntry>,
+    plane: Option<&Plane>,
+    own: Option<&OperatorContext>,
+) -> Vec<Notice> {
+    // An entry of `spec.dataPlanes` gives the Gateway a data plane, even if no context has `spec.dataPlane`.
+    let of_plane = notices(class, plane)
+        .into_iter()
+        .filter(|_| entry.is_none() || plane.is_some());
+    of_plane.chain(warn_of_ignored_entries(class, own)).collect()
 }
 
 fn find_own_context<'a>(view: &View<'a>, gateway: &Gateway, class: &ClassFacts) -> OwnContext<'a> {

@@ -52,6 +52,7 @@ pub(in crate::model) fn adopt_class(view: &View<'_>, context: &OperatorContext, 
 
 fn make_managed(view: &View<'_>, settings: &Arc<ManagedSettings>, facts: &mut ClassFacts) {
     facts.managed = Some(Arc::clone(settings));
+    facts.keeps_accepted = true;
     facts.abilities = Abilities {
         raw_header_names: true,
         embeds_certificates: true,

@@ -67,7 +67,7 @@ pub(in crate::model) fn add_fronts(verdict: &mut RouteVerdict, offers: Vec<Offer
         }
         let list = decisions.build_list(&contribution, room);
         if list.is_cut {
-            verdict.notices.push(warn_of_cut_list(&label));
+            verdict.notices = [&*verdict.notices, &[warn_of_cut_list(&label)]].concat().into();
         }
         let leaves = leaves.get_or_insert_with(|| public_leaf::index_leaves(&verdict.apis));
         let paths = contribution

@@ -143,6 +143,8 @@ impl DraftGateway {
         self.refusal = Some(match &self.refusal {
             Some(own) if own.disposition == Disposition::Remove => hold.withdraw(&own.message),
             _ if has_denied_backend => hold.withdraw("a backend has no ReferenceGrant"),
+            // A pause asks for no more than the hold does.
+            Some(own) if own.is_accepted() && gateway.keeps_accepted => own.clone(),
             _ => hold,
         });
     }

@@ -104,6 +104,8 @@ pub(in crate::model) struct DraftParent {
     pub(in crate::model) hosts: BTreeSet<Option<String>>,
     /// Listeners among them that do not serve, and why.
     pub(in crate::model) unserved: Vec<String>,
+    /// See [`GatewayFacts::keeps_accepted`].
+    pub(in crate::model) keeps_accepted: bool,
     /// Refused by attachment.
     pub(in crate::model) refusal: Option<ParentRefusal>,
 }
@@ -147,6 +149,7 @@ pub(in crate::model) fn attach(
         reach: BTreeSet::new(),
         hosts: BTreeSet::new(),
         unserved: Vec::new(),
+        keeps_accepted: gateway.keeps_accepted,
         refusal: None,
     };
     let set = parent.listener_set(&route.meta.key);

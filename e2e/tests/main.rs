@@ -35,6 +35,7 @@ mod tyk_fleet;
 mod tyk_managed;
 mod tyk_protected;
 mod tyk_quick_start;
+mod tyk_rollback;
 mod tyk_week;
 mod upgrade;
 mod verdicts;

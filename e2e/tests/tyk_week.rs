@@ -40,7 +40,7 @@ async fn no_connection_to_a_healthy_pod_fails() {
         workers: 2,
         ..Options::named("rw-week")
     };
-    let previous = blocking(build_previous).await.unwrap();
+    let previous = blocking(|| build_previous(PREVIOUS)).await.unwrap();
     scenario_alone("no_connection_to_a_healthy_pod_fails", options, async |s| {
         // Given a Gateway of the last release
         let cluster = s.cluster;
@@ -109,7 +109,11 @@ async fn no_connection_to_a_healthy_pod_fails() {
 }
 
 /// Runs one disturbance under all four kinds of traffic.
-async fn play(what: &str, visitor: &Visitor, disturbance: impl Future<Output = Result<()>>) -> Result<()> {
+pub(crate) async fn play(
+    what: &str,
+    visitor: &Visitor,
+    disturbance: impl Future<Output = Result<()>>,
+) -> Result<()> {
     for protocol in PROTOCOLS {
         visitor.wait_until_served(protocol).await?;
     }
@@ -126,18 +130,18 @@ async fn play(what: &str, visitor: &Visitor, disturbance: impl Future<Output = R
     Ok(())
 }
 
-/// Builds the operator of the last release from the history of this checkout, once. Returns its source folder.
-fn build_previous() -> Result<PathBuf> {
-    let folder = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(PREVIOUS);
+/// Builds the operator of a release from the history of this checkout, once. Returns its source folder.
+pub(crate) fn build_previous(commit: &str) -> Result<PathBuf> {
+    let folder = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(commit);
     let script = r#"[ -x "$1/target/debug/routewright" ] && exit
         mkdir -p "$1" && git archive "$2" | tar -x -C "$1" && cd "$1" &&
         cargo build --locked --quiet --target-dir target --config profile.dev.debug=false --bin routewright -p routewright"#;
-    let mut build = sh::command("sh", ["-c", script, "sh", folder.to_str().unwrap(), PREVIOUS]);
+    let mut build = sh::command("sh", ["-c", script, "sh", folder.to_str().unwrap(), commit]);
     build.current_dir(repository());
     sh::run(build).map(|_| folder)
 }
 
-async fn load_previous(cluster: &'static Cluster, source: &std::path::Path) -> Result<()> {
+pub(crate) async fn load_previous(cluster: &'static Cluster, source: &std::path::Path) -> Result<()> {
     let name = "routewright.test/routewright:previous";
     let program = source.join("target/debug/routewright");
     let archive = cluster.scratch().join("previous.tar");
@@ -149,7 +153,7 @@ async fn load_previous(cluster: &'static Cluster, source: &std::path::Path) -> R
 }
 
 /// The backend runs on the control plane, which no step disturbs.
-async fn publish(site: &Site) -> Result<IpAddr> {
+pub(crate) async fn publish(site: &Site) -> Result<IpAddr> {
     site.cluster.load_part(Part::TestApp).await?;
     let pod = json!({"spec": {"nodeSelector": {CONTROL_PLANE: ""}, "tolerations": [{"key": CONTROL_PLANE}]}});
     site.kubectl(&format!(

@@ -141,6 +141,7 @@ pub(super) static PARTS: [SuitePart; 16] = [
     ]) },
     SuitePart { name: REAL_TYK, about: "documents and requests on the Tyk Gateway in TYK_GATEWAY_BIN", members: Members::Rows(&[
         scenarios("tyk_week::"),
+        scenarios("tyk_rollback::"),
         scenarios("tyk_protected::"),
         scenarios("mistakes::each").with(PREBUILT_GARAGE),
         scenarios("tyk_access::"),

@@ -1,0 +1,105 @@
+//! A managed Gateway through the first revisions of its release, with Tyk Gateway and Valkey. The cluster lacks Tyk's CRDs, so
+//! revision 1 has the context of the class as a hook. No request may fail.
+
+use std::path::PathBuf;
+
+use routewright_e2e::Result;
+use routewright_e2e::backend::keeper::Options;
+use routewright_e2e::install::tyk::Which;
+use routewright_e2e::install::tyk_managed::load_images;
+use routewright_e2e::scenario::context::scenario_alone;
+use routewright_e2e::scenario::stage::Stage;
+use serde_json::{Value, json};
+
+use crate::chart::release::{Release, blocking};
+use crate::tyk_managed::traffic::{HOST, Visitor};
+use crate::tyk_managed::{Site, route};
+use crate::tyk_week::{build_previous, load_previous, play, publish};
+
+/// The last release.
+const RELEASED: &str = "af57f84b";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a cluster and a Tyk Gateway"]
+async fn no_request_fails_from_this_chart() {
+    go_back_and_forth("no_request_fails_from_this_chart", "rw-back", None).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs a cluster and a Tyk Gateway"]
+async fn no_request_fails_from_the_released_chart() {
+    let released = blocking(|| build_previous(RELEASED)).await.unwrap();
+    go_back_and_forth(
+        "no_request_fails_from_the_released_chart",
+        "rw-back-old",
+        Some(released),
+    )
+    .await;
+}
+
+/// `source` has the chart and the operator of revision 1, unless those are the ones of this checkout.
+async fn go_back_and_forth(name: &'static str, cluster: &'static str, source: Option<PathBuf>) {
+    scenario_alone(name, Options::named(cluster), async |s| {
+        // Given a Gateway of revision 1
+        let cluster = s.cluster;
+        cluster.own_node()?;
+        cluster.gateway_crds("standard").await?;
+        let (program, templates) = Which::require()?;
+        let settings = load_images(cluster, Which::Real { program, templates }).await?;
+        let home = cluster.namespace("operator").await?;
+        let tyk =
+            json!({"extensions": ["all", "grpc-routes"], "managed": {"enabled": true, "settings": settings}});
+        let mut site = Site {
+            cluster,
+            stage: Stage::new(&s).await?,
+            release: Release::new(cluster, "routewright", home.name())?,
+            values: json!({"tyk": tyk}),
+        };
+        let mut first = site.release.clone();
+        if let Some(source) = &source {
+            load_previous(cluster, source).await?;
+            first = first.of(&source.join("charts/routewright"), "previous");
+        }
+        first.install(site.values.clone()).await?;
+        let hooks = first.helm(&["get", "hooks", "routewright"]).await?;
+        assert!(hooks.contains("kind: OperatorContext"), "{hooks}");
+        let made = rcgen::generate_simple_self_signed([HOST.to_owned()]).unwrap();
+        site.set_certificate(&made).await?;
+        let visitor = Visitor::new(cluster, publish(&site).await?, [80, 443], &[&made.cert.pem()])?;
+        // When the release is upgraded, rolled back and upgraded again, then no request fails
+        site.values["logLevel"] = json!("debug");
+        let upgrade = async |step: &str| {
+            site.release.install(site.values.clone()).await?;
+            settle(&site, step).await
+        };
+        play("the upgrade", &visitor, upgrade("upgraded")).await?;
+        play("the rollback", &visitor, async {
+            let words = ["rollback", "routewright", "1", "--wait", "--timeout", "300s"];
+            site.release.helm(&words).await?;
+            settle(&site, "rolled-back").await
+        })
+        .await?;
+        play("the next upgrade", &visitor, upgrade("upgraded-again")).await
+    })
+    .await;
+}
+
+/// Waits until only the operator of the present revision runs, has served a new route, and has replaced the Pods of Tyk.
+async fn settle(site: &Site, step: &str) -> Result<()> {
+    site.cluster
+        .rollout(&site.release.ns, "deploy/routewright")
+        .await?;
+    let rule = json!({"matches": [{"path": {"value": format!("/{step}")}}], "backendRefs": [{"name": "echo", "port": 80}]});
+    site.stage.apply(route(step, "http-80", rule)).await?;
+    let is_accepted = |route: &Value| {
+        let mut conditions = route.pointer("/status/parents/0/conditions")?.as_array()?.iter();
+        conditions
+            .any(|c| c["type"] == "Accepted" && c["status"] == "True")
+            .then_some(())
+    };
+    site.stage
+        .until("accepted", "HTTPRoute", step, is_accepted)
+        .await?;
+    site.cluster.rollout(site.stage.ns(), "deploy/public-tyk").await?;
+    site.wait_for_programmed("public", None).await.map(drop)
+}

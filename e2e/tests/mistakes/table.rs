@@ -48,10 +48,7 @@ pub(super) struct Row {
 }
 
 /// The cells in which the product does not give the right result yet: the row, the mistake, and what happens instead.
-pub(super) const KNOWN_FAULTS: &[(&str, Mistake, &str)] = &[
-    ("entrance", Mistake::Invalid, "closes"),
-    ("certificate", Mistake::Invalid, "closes"),
-];
+pub(super) const KNOWN_FAULTS: &[(&str, Mistake, &str)] = &[("entrance", Mistake::Invalid, "closes")];
 
 impl Row {
     pub(super) fn find_fault(&self, mistake: Mistake) -> Option<&'static str> {

@@ -228,7 +228,12 @@ fn every_reason_of_gateway_api_on_tyk_is_explained_and_no_other() {
     // and no other, but for what the controllers add to the model's answers
     let added: BTreeSet<String> = TYK_EVENTS
         .into_iter()
-        .chain(["PolicyNotFound", "TokensRejected", "OverlappingPolicies"])
+        .chain([
+            "PolicyNotFound",
+            "TokensRejected",
+            "OverlappingPolicies",
+            "Outranked",
+        ])
         .map(str::to_owned)
         .collect();
     assert!(added.is_subset(&explained), "{added:?}");

@@ -1,6 +1,8 @@
 //! The condition in which a route tells what each of its rules demands of a client. The model writes it, and the commands read it.
 
-use std::fmt;
+use std::{collections::BTreeSet, fmt};
+
+use reconcile_kit::Condition;
 
 use super::authentication::Authentication;
 
@@ -51,4 +53,41 @@ pub fn read_demands(message: Option<&str>, rules: usize) -> Vec<String> {
     };
     let parts = message.split("; ").filter_map(|part| part.split_once(": "));
     parts.map(|(_, text)| text.to_owned()).collect()
+}
+
+/// The rules of a route whose matches another route serves.
+#[derive(Debug, Default)]
+pub(crate) struct OutrankedRules {
+    /// Those that have lost a match.
+    pub(crate) losing: BTreeSet<usize>,
+    /// Those that still serve a match.
+    pub(crate) serving: BTreeSet<usize>,
+}
+
+impl OutrankedRules {
+    /// Corrects the condition of a route. A rule's protection does not apply to the requests that another route gets.
+    pub(crate) fn correct(&self, condition: &Condition) -> Condition {
+        let mut texts = read_demands(Some(&condition.message), 0);
+        let unguarded = [RuleDemand::NOTHING, RuleDemand::Dropped].map(|demand| demand.to_string());
+        let mut is_enforced = true;
+        for (index, text) in texts.iter_mut().enumerate() {
+            if self.losing.contains(&index) && !unguarded.contains(text) {
+                is_enforced = false;
+                *text = if self.serving.contains(&index) {
+                    format!("{text} (except where another route comes first)")
+                } else {
+                    RuleDemand::Dropped.to_string()
+                };
+            }
+        }
+        if is_enforced {
+            return condition.clone();
+        }
+        Condition::new(
+            AUTHENTICATION,
+            false,
+            "Outranked",
+            format_demands(texts.into_iter()),
+        )
+    }
 }

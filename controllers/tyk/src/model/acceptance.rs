@@ -17,6 +17,7 @@ use super::{
     },
 };
 use crate::{
+    access::demands::OutrankedRules,
     objects::Key,
     translate::identity,
     verdict::{ApiPlan, Disposition, Dispositions, ParentVerdict, RouteVerdict, Spared},
@@ -68,7 +69,7 @@ pub(super) fn finish(draft: Draft, claims: &Claims) -> (RouteAnswer, Vec<Offer>)
         let mut conditions = vec![accepted, draft.resolved.clone()];
         conditions.extend(partially);
         let gateway = draft.gateways.get(&parent.gateway).filter(|_| is_served);
-        conditions.extend(gateway.and_then(|gateway| gateway.authentication.clone()));
+        conditions.extend(gateway.and_then(|gateway| report_demands(position, gateway, claims)));
         verdict.parents.push(ParentVerdict {
             parent: parent.parent.clone(),
             gateway: parent.gateway.clone(),
@@ -105,6 +106,28 @@ pub(super) fn finish(draft: Draft, claims: &Claims) -> (RouteAnswer, Vec<Offer>)
         h2c_gateways,
     };
     (answer, offers)
+}
+
+/// Returns the condition that tells what each rule demands on one parent.
+fn report_demands(position: usize, gateway: &DraftGateway, claims: &Claims) -> Option<Condition> {
+    let condition = gateway.authentication.as_ref()?;
+    let mut outranked = OutrankedRules::default();
+    for (plan, claim, _) in gateway
+        .plans
+        .iter()
+        .filter(|(.., parents)| parents.contains(&position))
+    {
+        let is_lost = claims
+            .lost_to(claim)
+            .is_some_and(|winner| winner.route != plan.route);
+        let rules = if is_lost {
+            &mut outranked.losing
+        } else {
+            &mut outranked.serving
+        };
+        rules.extend(gateway.rules.get(&*claim.place.path).into_iter().flatten());
+    }
+    Some(outranked.correct(condition))
 }
 
 /// Moves the served plans of a Gateway into the verdict, and the offers that won into `offers`. Returns the ids of the kept

@@ -88,7 +88,7 @@ impl Limit {
             Self::Streams => "gRPC streams hang behind a changed hostname or beside HTTP/1.1 backends",
             Self::GrpcCodecs => {
                 "every call reaches the backend as application/grpc, so codecs other than Protocol Buffers fail (set \
-                 spec.gateway.rawHeaderNames, and attach no definition)"
+                 spec.gateway.rawHeaderNames, and use neither a definition nor an AuthenticationFilter)"
             }
             Self::MirroredBodies => {
                 "a mirrored rule reads each request whole and passes it through a script, so streams hang, and bodies above \

@@ -201,7 +201,7 @@ pub(super) fn has_annotation(object: &Value, (name, value): (&str, &str)) -> boo
     metadata.field("annotations").field(name).text() == Some(value)
 }
 
-/// Whether the name of an annotation or a label is meant as the demand: it has about our prefix, and speaks of authentication.
+/// Whether the name of an annotation or a label is meant as the demand: it has about our prefix, and speaks of authentication or a demand.
 /// A name without our prefix belongs to somebody else.
 fn is_like_demand(name: &str) -> bool {
     const MOST_TYPOS: usize = 3;
@@ -211,7 +211,7 @@ fn is_like_demand(name: &str) -> bool {
     let name = name.to_ascii_lowercase();
     let (prefix, rest) = name.split_once('/').unwrap_or_default();
     let is_ours = prefix.starts_with("routewright.") || prefix == "routewright" || is_near(prefix, PREFIX);
-    (is_ours && rest.contains("auth")) || is_near(&name, REQUIRE_AUTHENTICATION)
+    (is_ours && (rest.contains("auth") || rest.contains("requir"))) || is_near(&name, REQUIRE_AUTHENTICATION)
 }
 
 /// Whether an object demands authentication. A slip must not lift the demand, so only the value `false` declines it, and a

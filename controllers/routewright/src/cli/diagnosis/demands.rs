@@ -64,11 +64,15 @@ pub fn list_demands(route: &Value, entry: &Value) -> Vec<RuleDemands> {
         accepted.text("reason") == "Accepted"
             && accepted.at("observedGeneration") == route.at("metadata.generation")
     });
-    if !is_served {
+    let condition = find_condition(conditions, AUTHENTICATION);
+    // After a rollback, the operator leaves the condition as it was.
+    let is_stale =
+        condition.is_some_and(|found| found.at("observedGeneration") != route.at("metadata.generation"));
+    if !is_served || is_stale {
         return Vec::new();
     }
     let rules = route.items("spec.rules");
-    let message = find_condition(conditions, AUTHENTICATION).map(|found| found.text("message"));
+    let message = condition.map(|found| found.text("message"));
     let parent = entry
         .at("parentRef")
         .target(route.text_or("metadata.namespace", "default"));

@@ -214,6 +214,8 @@ const ROUTE_STEPS: &[StepRow] = &[
     ("FilterNotFound", "tyk.policies.enabled", Plain, "Set tyk.policies.enabled of the chart."),
     ("FilterNotFound", "", Plain, "Create the AuthenticationFilter in the route's namespace, or correct its name in the route."),
     ("InvalidFilter", "", Plain, "Correct the field of the AuthenticationFilter that the message names."),
+    ("Outranked", "", Plain, "Delete the route that PartiallyInvalid names, or protect the path there."),
+    ("PathsClosed", "", Symptom, "Remove the fault that the route's condition Accepted names, or end its pause."),
     ("UnsupportedValue", "enable the extension", Edit, "Remove the field that the message names, or add its extension to the chart value tyk.extensions."),
     ("UnsupportedValue", "", Edit, "Change or remove the rules that the message names."),
     ("BaseDocumentUnresolved", "", Plain, "Create the ConfigMap that the attached TykOasApiDefinition names."),

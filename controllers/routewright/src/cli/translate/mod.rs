@@ -168,6 +168,8 @@ async fn answer_for_cluster(
     fn choose<T: PartialEq>(given: T, default: T, installed: T) -> T {
         if given == default { installed } else { given }
     }
+    // Without an operator's Deployment to read, filters count as they do for files.
+    let has_policies = input.settings.as_ref().is_none_or(|found| found.has_policies);
     let (default, installed) = (Settings::default(), input.settings.unwrap_or_default());
     let settings = Settings {
         controller_name: choose(
@@ -182,7 +184,7 @@ async fn answer_for_cluster(
         ),
         extensions: choose(given.extensions, default.extensions, installed.extensions),
         manages_data_planes: installed.manages_data_planes,
-        has_policies: installed.has_policies,
+        has_policies,
     };
     add_findings(answer::answer(input.objects, &settings), findings).map_err(build_input_failure)
 }

@@ -100,11 +100,67 @@ fn a_filter_that_changes_while_its_route_is_only_kept_closes_the_rule_unless_it_
             change("{requiredClaims: [{name: role, oneOf: [admin]}]}");
             await_text("500", || site.ask_with(&guest).to_string());
             site.await_warning("PathsClosed", "HTTPRoute", "present protection");
+            site.await_condition("shop", DEMANDS, "PathsClosed");
             hold(false);
             await_text("200", || site.ask_with(&admin).to_string());
             assert_eq!(site.ask_with(&guest), 401);
         });
     }
+}
+
+#[test]
+fn a_paused_route_closes_when_it_gets_a_definition_with_authentication() {
+    with_each_planner(|site| {
+        site.add_rules("shop", build_rules(&["/"]));
+        site.await_anonymous("/", 200);
+        site.annotate(
+            "Gateway",
+            "infra/edge",
+            json!({"routewright.dev/allow-pause": "true"}),
+        );
+        site.annotate(
+            "HTTPRoute",
+            "shop/shop",
+            json!({"routewright.dev/reconcile": "paused"}),
+        );
+        site.await_condition("shop", "Accepted", "Paused");
+        site.attach("shop/own", ("HTTPRoute", "shop"), &yaml(KEYS));
+        site.await_condition("shop", DEMANDS, "PathsClosed");
+        assert_eq!(site.get_path("/", &[]).status, 500);
+        site.annotate(
+            "HTTPRoute",
+            "shop/shop",
+            json!({"routewright.dev/reconcile": null}),
+        );
+        site.await_condition("shop", DEMANDS, "Enforced");
+        assert_eq!(site.get_path("/", &[]).status, 401);
+    });
+}
+
+#[test]
+fn a_rule_whose_path_an_older_route_serves_does_not_claim_to_protect_it() {
+    with_each_planner(|site| {
+        site.server
+            .create(build_filter("shop/keys", yaml("{apiKey: {}}")));
+        site.add_rules("a-open", build_rules(&["/a", "/b"]));
+        site.await_condition("a-open", "Accepted", "Accepted");
+        let mut rules = build_rules(&["/a", "/b"]);
+        rules[1]["matches"] = yaml("[{path: {value: /b}}, {path: {value: /c}}]");
+        (rules[0]["filters"], rules[1]["filters"]) = (name_filter("keys"), name_filter("keys"));
+        site.add_rules("copy", rules);
+        let wanted = "Outranked: rule 0: dropped; rule 1: a key (AuthenticationFilter shop/keys) (except where another route";
+        site.await_condition("copy", DEMANDS, wanted);
+        assert_eq!(
+            ["/a", "/b", "/c"].map(|path| site.get_path(path, &[]).status),
+            [200, 200, 401]
+        );
+        site.server.delete("HTTPRoute", "shop", "a-open");
+        site.await_condition("copy", DEMANDS, "Enforced");
+        assert_eq!(
+            ["/a", "/b", "/c"].map(|path| site.get_path(path, &[]).status),
+            [401; 3]
+        );
+    });
 }
 
 #[test]

@@ -268,16 +268,16 @@ async fn secrets_that_a_blocked_route_does_not_wait_for_wake_nobody() {
     whole.pass(Duration::from_secs(1_500)).await;
     assert_eq!(whole.events("CleanupBlocked"), 1);
     // when Secrets come and change that have nothing to do with it
-    for n in 0..20 {
-        whole.server.create(secret(&format!("other-{n}")));
+    let mut asked = Vec::new();
+    for round in 0..2 {
+        for n in 0..20 {
+            whole.server.create(secret(&format!("other-{round}-{n}")));
+        }
+        let calls = support::lines(&whole.pass(Duration::from_secs(5)).await);
+        asked.extend(calls.into_iter().filter(|line| line.contains("operatorcontexts")));
     }
-    let calls = support::lines(&whole.pass(Duration::from_secs(5)).await);
-    // then no request asks where its context leads
-    let asked = calls
-        .iter()
-        .filter(|line| line.contains("operatorcontexts"))
-        .count();
-    assert_eq!(asked, 0, "{calls:?}");
+    // then no request asks where its context leads, apart from the route's own retry, which one round at most can meet
+    assert!(asked.len() <= 1, "{asked:?}");
     // and another context changes nothing, but its own does
     whole.server.create(context("second", bench::OTHER));
     whole.pass(Duration::from_secs(5)).await;

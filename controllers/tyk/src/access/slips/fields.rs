@@ -128,20 +128,36 @@ pub(super) fn find_protective(key: &str, value: &Value) -> Option<&'static Known
     })
 }
 
-/// Whether a key speaks of a check in the words of a token or of another product, as `aud` and `validIssuers` do.
-pub(super) fn names_check(key: &str) -> bool {
-    const WORDS: [&str; 5] = ["aud", "iss", "sub", "jti", "scp"];
-    const STEMS: [&str; 8] = [
-        "audience", "issuer", "subject", "claim", "scope", "role", "require", "allow",
-    ];
+fn split_words(key: &str) -> Vec<String> {
     let (mut spaced, mut is_after_lower) = (String::new(), false);
     for letter in key.chars() {
         spaced.extend((is_after_lower && letter.is_uppercase()).then_some(' '));
         spaced.extend(letter.to_lowercase());
         is_after_lower = letter.is_lowercase();
     }
+    spaced.split(['_', '-', ' ']).map(str::to_owned).collect()
+}
+
+/// Returns the check of a JWT scheme that a key stands for in other products. `is_in_authentication` admits words that mean
+/// other things elsewhere.
+pub(super) fn find_synonym(key: &str, is_in_authentication: bool) -> Option<&'static str> {
+    split_words(key).iter().find_map(|word| match word.as_str() {
+        "aud" | "audience" | "audiences" => Some("allowedAudiences"),
+        "iss" | "issuer" | "issuers" => Some("allowedIssuers"),
+        "azp" | "client" | "clients" | "resource" if is_in_authentication => Some("allowedAudiences"),
+        "authority" | "realm" | "provider" | "tenant" if is_in_authentication => Some("allowedIssuers"),
+        _ => None,
+    })
+}
+
+/// Whether a key speaks of a check in the words of a token or of another product, as `aud` and `validIssuers` do.
+pub(super) fn names_check(key: &str) -> bool {
+    const WORDS: [&str; 5] = ["aud", "iss", "sub", "jti", "scp"];
+    const STEMS: [&str; 8] = [
+        "audience", "issuer", "subject", "claim", "scope", "role", "require", "allow",
+    ];
     let simple = simplify(key);
-    spaced.split(['_', '-', ' ']).any(|word| WORDS.contains(&word))
+    split_words(key).iter().any(|word| WORDS.contains(&word.as_str()))
         || STEMS.iter().any(|stem| simple.contains(stem))
 }
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Map, Value};
 
 use super::{
-    fields::{FieldType, KnownField, find_meant, find_protective, names_check},
+    fields::{FieldType, KnownField, find_meant, find_protective, find_synonym, names_check},
     findings::Inspection,
 };
 use crate::{
@@ -241,6 +241,25 @@ impl<'a> Walk<'a, '_> {
         None
     }
 
+    /// Returns the check that a key of the extension, or one below it, stands for, and that an enabled scheme lacks.
+    fn find_missing_check(&self, stray: &Stray<'a>) -> Option<&'static str> {
+        let mut open = Vec::from_iter(
+            stray
+                .spot
+                .path
+                .starts_with(EXTENSION)
+                .then_some((stray.key, stray.value)),
+        );
+        while let Some((key, value)) = open.pop() {
+            let check = find_synonym(key, stray.spot.zone == Zone::Guarded);
+            if check.is_some_and(|check| !is_idle(value) && self.vacant.contains(&fold_key(check))) {
+                return check;
+            }
+            open.extend(list_entries(value).map(|(key, below)| (key.as_str(), below)));
+        }
+        None
+    }
+
     fn judge_stray(&mut self, stray: &Stray<'a>) {
         let Stray {
             spot,
@@ -253,7 +272,10 @@ impl<'a> Walk<'a, '_> {
         let (is_slip, message) = if let Some(field) = meant {
             let is_lost = (is_guarded || field.is_protective) && !self.is_present(field.key, value);
             (
-                is_lost || self.find_lost(key, value).is_some() || self.find_lost_below(value).is_some(),
+                is_lost
+                    || self.find_lost(key, value).is_some()
+                    || self.find_lost_below(value).is_some()
+                    || self.find_missing_check(stray).is_some(),
                 format!("Tyk does not know this key; write {}, or remove it", field.key),
             )
         } else if self.find_lost(key, value).is_some() || (is_guarded && self.vacant.contains(&fold_key(key)))
@@ -267,6 +289,13 @@ impl<'a> Walk<'a, '_> {
                 field.key
             );
             (true, message)
+        } else if let Some(check) = self.find_missing_check(stray) {
+            (
+                true,
+                format!(
+                    "Tyk does not know this key, and the scheme has no {check}; write that there, or remove the key"
+                ),
+            )
         } else if is_guarded && spot.path.starts_with(EXTENSION) && names_check(key) {
             let message = "Tyk does not know this key, and makes no such check; write allowedIssuers, allowedAudiences, \
                            allowedSubjects or customClaimValidation in a JWT scheme, or remove the key";

@@ -143,6 +143,24 @@ fn a_check_under_the_name_of_a_claim_or_of_another_product_is_a_slip() {
             );
         }
     }
+    const AUDIENCES: &str = "allowedAudiences: [hunter2]";
+    for stray in [
+        "verify: {aud: hunter2}",
+        "options: {jwt: {audience: hunter2}}",
+        "client_id: hunter2",
+        "azp: hunter2",
+        "resource: hunter2",
+    ] {
+        assert_slip(JWT, &[(AUDIENCES, stray)], "securitySchemes.token.");
+    }
+    for stray in ["authority: hunter2", "realm: hunter2", "provider: hunter2"] {
+        let beside = format!("{stray}\n          {AUDIENCES}");
+        assert_slip(JWT, &[(AUDIENCES, &beside)], "allowedIssuers");
+        let note = format!("{beside}\n          allowedIssuers: [login]");
+        assert_accepted(JWT, &[(AUDIENCES, &note)], Some("correct or remove it"));
+    }
+    let moved = [(AUDIENCES, ""), ("server:", "server:\n    audiences: [hunter2]")];
+    assert_slip(JWT, &moved, "server.audiences: ");
     let above = format!("      aud: [other]\n{SCHEMES}");
     assert_slip(JWT, &[(SCHEMES, &above)], "authentication.aud: ");
 }

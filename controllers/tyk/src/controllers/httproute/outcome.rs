@@ -44,6 +44,8 @@ pub(super) struct SyncResult {
     pub(super) troubled: BTreeSet<String>,
     /// The Gateways on which an API is known to be missing or closed.
     pub(super) unserved: BTreeSet<Key>,
+    /// The message about the APIs that answer 500 in place of kept ones, by Gateway.
+    closed: BTreeMap<Key, String>,
     notes: Vec<Note>,
     /// Places that no context leads to, each with the number of APIs to delete and the cause.
     blocked: Vec<(TykPlace, usize, String)>,
@@ -167,6 +169,8 @@ impl SyncResult {
                  see the condition Accepted",
                 abbreviate(&Vec::from_iter(labels), NAMED)
             );
+            self.closed
+                .extend(due.apis.iter().map(|api| (api.gateway.clone(), message.clone())));
             self.notes.push(build_warning(PATHS_CLOSED, message));
         }
     }
@@ -337,8 +341,23 @@ impl SyncResult {
         self.failures.iter().copied().min_by_key(soon)
     }
 
-    /// Returns the conditions of a parent: those of the model, unless its APIs have trouble in Tyk.
+    /// Returns the conditions of a parent. A paused route is accepted, so its closed APIs need a condition of their own.
     pub(super) fn conditions(&self, parent: &ParentVerdict) -> Vec<Condition> {
+        let mut conditions = self.apply_troubles(parent);
+        if let Some(message) = self.closed.get(&parent.gateway) {
+            conditions.retain(|one| one.type_ != AUTHENTICATION);
+            conditions.push(Condition::new(
+                AUTHENTICATION,
+                false,
+                PATHS_CLOSED,
+                message.clone(),
+            ));
+        }
+        conditions
+    }
+
+    /// Returns the conditions of the model, unless the parent's APIs have trouble in Tyk.
+    fn apply_troubles(&self, parent: &ParentVerdict) -> Vec<Condition> {
         let accepted = |c: &&Condition| c.type_ == "Accepted" && c.status == true.into();
         let Some((reason, troubles)) = self.troubles.get(&parent.gateway) else {
             return parent.conditions.clone();

@@ -231,8 +231,8 @@ impl<'a> Protector<'a> {
             _ if named.is_some() => named.map(Spared::of_filter),
             _ if self.forbids_exemptions(rule) => Some(Spared::WhollyProtected),
             _ if demander.is_some() => Some(Spared::Protected),
-            _ if self.is_paused => None,
             Some(one) if one.asks_authentication => Some(Spared::Protected),
+            _ if self.is_paused => None,
             Some(one) if one.document.is_err() => Some(Spared::ProtectedOrFrom(one.definition.clone())),
             _ => None,
         };

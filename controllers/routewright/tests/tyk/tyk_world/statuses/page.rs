@@ -86,6 +86,8 @@ pub(super) fn of_rows() -> BTreeSet<Reason> {
                 "ResolvedRefs False/FilterNotFound",
                 "ResolvedRefs False/InvalidFilter",
                 "routewright.dev/Authentication True/Enforced",
+                "routewright.dev/Authentication False/Outranked",
+                "routewright.dev/Authentication False/PathsClosed",
             ]
             .map(|said| reason("httproute", said)),
         )

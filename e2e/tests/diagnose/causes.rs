@@ -252,7 +252,7 @@ impl Site<'_> {
             needs(
                 vec![
                     to("grpc"),
-                    with(&grpc, "/spec/ports/0/appProtocol", json!("grpc")),
+                    with(&grpc, "/spec/ports/0/appProtocol", json!("mqtt")),
                     grpc_slice,
                 ],
                 "UnsupportedProtocol",

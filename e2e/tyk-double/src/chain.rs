@@ -280,7 +280,11 @@ impl<'a> Visit<'a> {
         self.strip(call);
         let backend = program.target();
         if !(call.memory.absolute && program.rewrites) {
-            call.url.move_below(backend.ok_or((500, PROXY_FAILED))?);
+            let (backend, is_root) = (backend.ok_or((500, PROXY_FAILED))?, call.url.path.len() <= 1);
+            call.url.move_below(backend);
+            if is_root && program.keep_slash {
+                call.url.edit_path(|_| backend.path.clone());
+            }
         }
         if call.memory.lacks_bytes {
             return Err((500, PROXY_FAILED));

@@ -67,6 +67,8 @@ pub(crate) struct Program {
     router: OnceLock<OpenApiRouter>,
     pub(crate) strip: bool,
     pub(crate) keep_host: bool,
+    /// A request for the root gets the backend's path as it is written.
+    pub(crate) keep_slash: bool,
     pub(crate) context_variables: bool,
     /// Some operation rewrites URLs.
     pub(crate) rewrites: bool,
@@ -109,6 +111,7 @@ impl Program {
                 && list(global, "/postPlugins").any(|plugin| flag(plugin, "/enabled")),
             router: OnceLock::new(),
             strip: flag(extension, "/server/listenPath/strip"),
+            keep_slash: flag(extension, "/upstream/preserveTrailingSlash/enabled"),
             keep_host: flag(extension, "/upstream/preserveHostHeader/enabled"),
             context_variables: flag(extension, "/middleware/global/contextVariables/enabled"),
             versions: Versions::of(extension),

@@ -33,6 +33,7 @@ enum Limit {
     FormBodies,
     TokensInUrl,
     Streams,
+    WebSockets,
     GrpcCodecs,
     MirroredBodies,
     UpgradeCookie,
@@ -62,9 +63,10 @@ impl Limit {
                 "{path}/ may arrive without its slash (give the rule one target, and the definition no urlRewrite, to confine \
                  that to methods outside OpenAPI)"
             ),
-            Self::TrailingSlash => {
-                &format!("{path}/ arrives without its slash (enable the extension precedence)")
-            }
+            Self::TrailingSlash => &format!(
+                "{}/ arrives without its slash (enable the extension precedence)",
+                path.trim_end_matches('/')
+            ),
             Self::RedirectUrl if is_ranked => {
                 "a redirect drops or decodes parts of the URL (set spec.gateway.javascript)"
             }
@@ -86,6 +88,10 @@ impl Limit {
                 "a rewrite, or conditions of this or another route, cut a URL at $secret_, $tyk_ or $kv{ (send the $ as %24)"
             }
             Self::Streams => "gRPC streams hang behind a changed hostname or beside HTTP/1.1 backends",
+            Self::WebSockets => &format!(
+                "on {path}, a WebSocket handshake gets 500, because the backend speaks HTTP/2 (send WebSockets to a port without \
+                 that appProtocol)"
+            ),
             Self::GrpcCodecs => {
                 "every call reaches the backend as application/grpc, so codecs other than Protocol Buffers fail (set \
                  spec.gateway.rawHeaderNames, and use neither a definition nor an AuthenticationFilter)"
@@ -264,7 +270,9 @@ fn loses_slash(plan: &ApiPlan) -> bool {
         .operations
         .values()
         .any(|one| one.redirect.is_none() && one.full_path.is_none());
-    is_stripped && plan.path != "/" && plan.prefix.as_deref() != Some("/")
+    // With extensions, a leaf for `/` keeps its slash.
+    let is_kept = plan.path == "/" && (plan.ranked.is_some() || plan.prefix.is_none());
+    is_stripped && !is_kept && plan.prefix.as_deref() != Some("/")
 }
 
 fn judge_unranked(plan: &ApiPlan) -> [(Limit, bool); 6] {
@@ -285,7 +293,7 @@ fn judge_unranked(plan: &ApiPlan) -> [(Limit, bool); 6] {
     ]
 }
 
-fn judge_leaf(plan: &ApiPlan, leaf: &Leaf, is_hop: bool) -> [(Limit, bool); 9] {
+fn judge_leaf(plan: &ApiPlan, leaf: &Leaf, is_hop: bool) -> [(Limit, bool); 10] {
     let (operations, ways) = (|| plan.operations.values(), || leaf.ways.iter());
     let is_scripted = leaf
         .location
@@ -312,6 +320,12 @@ fn judge_leaf(plan: &ApiPlan, leaf: &Leaf, is_hop: bool) -> [(Limit, bool); 9] {
             Limit::GrpcCodecs,
             leaf.grpc
                 .is_some_and(|type_| type_ == CallType::Fixed || plan.base.is_some()),
+        ),
+        (
+            Limit::WebSockets,
+            leaf.transport == Transport::H2c
+                && leaf.grpc.is_none()
+                && leaf.mirroring != Some(Mirroring::Sink),
         ),
         (Limit::MirroredBodies, leaf.mirroring.is_some()),
         (Limit::UpgradeCookie, leaf.sessions.is_some()),

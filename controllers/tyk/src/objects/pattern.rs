@@ -42,6 +42,48 @@ pub(super) fn check_pattern(pattern: &str) -> Result<String, String> {
     Ok(literals.collect())
 }
 
+/// The text that each match of a pattern begins with, also behind `(?i)`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Beginning {
+    pub(crate) text: String,
+    pub(crate) is_any_case: bool,
+    /// Everything that begins with the text matches.
+    pub(crate) takes_rest: bool,
+}
+
+impl Beginning {
+    /// Reads a checked pattern.
+    pub(crate) fn of(pattern: &str) -> Self {
+        let body = pattern.strip_prefix('^').unwrap_or(pattern);
+        let flagless = body.strip_prefix("(?i)");
+        let (is_any_case, body) = (flagless.is_some(), flagless.unwrap_or(body));
+        let body = body.strip_prefix('^').unwrap_or(body);
+        let text = check_pattern(body).unwrap_or_default();
+        let open = body.strip_suffix('$').unwrap_or(body);
+        let head = open.strip_suffix(".*").or_else(|| open.strip_suffix("(.*)"));
+        let takes_rest = head.is_some_and(|head| head.replace('\\', "") == text);
+        Self {
+            text,
+            is_any_case,
+            takes_rest,
+        }
+    }
+
+    /// Whether this pattern matches every text that has the other beginning.
+    pub(crate) fn covers(&self, other: &Self) -> bool {
+        let has_letters = self.text.chars().any(char::is_alphabetic);
+        self.takes_rest
+            && if self.is_any_case {
+                other
+                    .text
+                    .to_ascii_lowercase()
+                    .starts_with(&self.text.to_ascii_lowercase())
+            } else {
+                other.text.starts_with(&self.text) && !(other.is_any_case && has_letters)
+            }
+    }
+}
+
 /// Checks a pattern that becomes a part of a longer one, and removes the anchors at its ends.
 pub(super) fn remove_anchors(pattern: &str) -> Result<&str, String> {
     let inner = pattern.strip_prefix('^').unwrap_or(pattern);

@@ -35,7 +35,10 @@ pub(super) fn upstream(plan: &ApiPlan) -> Map<String, Value> {
     } else {
         rewrite::upstream_path(plan)
     };
-    let url = |target: &Target| format_url(target, transport, path);
+    // Below the prefix `/`, the rest of every path begins with a slash. Tyk keeps a lone one only as the end of the upstream's path.
+    let keeps_slash = leaf.is_some() && plan.path == "/" && !path.is_empty();
+    let path = format!("{path}{}", if keeps_slash { "/" } else { "" });
+    let url = |target: &Target| format_url(target, transport, &path);
     let mut targets: Vec<&Target> = plan.targets.iter().collect();
     targets.sort_by_key(|target| (target.authority.is_none(), *target));
     let mut upstream = Map::new();
@@ -50,6 +53,9 @@ pub(super) fn upstream(plan: &ApiPlan) -> Map<String, Value> {
             "loadBalancing".to_owned(),
             json!({"enabled": true, "targets": list}),
         );
+    }
+    if keeps_slash {
+        upstream.insert("preserveTrailingSlash".to_owned(), json!({"enabled": true}));
     }
     if is_dead_end(plan, leaf) {
         upstream.insert("proxy".to_owned(), build_dead_proxy());

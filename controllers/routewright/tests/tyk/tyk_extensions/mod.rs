@@ -15,6 +15,7 @@ mod grpc_peers;
 mod holds;
 mod hostile;
 mod identity;
+mod ingress_shapes;
 mod listeners;
 mod matching;
 mod mirrors;

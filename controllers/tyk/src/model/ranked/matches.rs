@@ -120,6 +120,10 @@ impl<'a> Matching<'a> {
             matching.serve_rules(resolved, closing);
         }
         matching.close_rules(closing);
+        let hidden = super::hidden_matches::list_hidden(route, |rule| {
+            matching.actions.contains_key(&rule) && !matching.stand_ins.contains_key(&rule)
+        });
+        matching.dropped.extend(hidden);
         matching
     }
 

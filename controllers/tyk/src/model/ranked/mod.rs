@@ -27,6 +27,7 @@
 
 pub(super) mod actions;
 pub(super) mod guards;
+mod hidden_matches;
 pub(super) mod isolation;
 pub(super) mod kept_apis;
 pub(super) mod leaf_group;

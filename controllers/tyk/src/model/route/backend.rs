@@ -231,11 +231,13 @@ fn read_protocol(view: &View<'_>, route: &Key, protocol: &str) -> Result<Transpo
         ("https" | SECURE_WEBSOCKET, _) => {
             Err("TLS to a backend is not supported (or enable the extension backend-tls)")
         }
-        ("" | "http" | "grpc" | H2C, _) if route.is_grpc => Ok(Transport::H2c),
+        ("" | "http" | "grpc" | "h2c" | "http2" | H2C, _) if route.is_grpc => Ok(Transport::H2c),
         _ if route.is_grpc => Err("a GRPCRoute needs grpc, kubernetes.io/h2c or none"),
         ("" | "http", _) | (WEBSOCKET, true) => Ok(Transport::Http),
-        (H2C, true) => Ok(Transport::H2c),
-        (H2C | WEBSOCKET, false) => Err("only http is supported (or enable the extension backend-protocols)"),
+        (H2C | "h2c" | "http2" | "grpc", true) => Ok(Transport::H2c),
+        (H2C | "h2c" | "http2" | "grpc" | WEBSOCKET, false) => {
+            Err("only http is supported (or enable the extension backend-protocols)")
+        }
         (_, true) => Err("only http, kubernetes.io/h2c and kubernetes.io/ws are supported"),
         (_, false) => Err("only http is supported"),
     }

@@ -48,7 +48,7 @@ async fn the_tyk_quick_start_leads_to_a_route_with_https_and_a_key() {
     .await;
 }
 
-/// Creates the README's route as it is printed, and expects that it is accepted and serves the key of the quick start.
+/// Creates the README's route as it is printed, and expects that it is accepted and serves only the key of the quick start.
 fn build_readme_step() -> Step {
     let readme = fs::read_to_string(repository().join("README.md")).unwrap();
     let mut blocks = readme.split("```yaml\n").skip(1);
@@ -58,20 +58,18 @@ fn build_readme_step() -> Step {
         let status = format!(r#"{{.status.parents[0].conditions[?(@.type=="{condition}")].status}}"#);
         format!("kubectl -n shop wait httproute/shop --timeout=1m --for=jsonpath='{status}'=True")
     };
-    let page = read("quick-start.md");
-    let protect = page.lines().find(|line| line.contains("ExtensionRef")).unwrap();
     Step {
         heading: "the route of the README".to_owned(),
         commands: vec![
             "kubectl -n shop delete httproute shop".to_owned(),
             format!("kubectl apply -f - <<'ROUTE'\n{route}ROUTE"),
-            protect.to_owned(),
             wait("Accepted"),
             wait("ResolvedRefs"),
             "kubectl -n shop wait tyksession/ada --for=condition=Ready --timeout=1m".to_owned(),
             r#"ask -H "Authorization: $key""#.to_owned(),
+            "ask".to_owned(),
         ],
-        promised: vec!["200".to_owned()],
+        promised: vec!["200".to_owned(), "401".to_owned()],
     }
 }
 

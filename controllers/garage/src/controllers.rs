@@ -21,6 +21,7 @@ use crate::{
     connect_only::{self, ClusterController, HandleReason, Probe, on_target},
     exposure,
     facts::{
+        bucket::Bucket,
         caches::{BUCKETS, CLUSTERS, Caches, GRANTS, KEYS},
         gauge::count_by_reason,
         guards::Guards,
@@ -150,14 +151,16 @@ fn register_buckets(operator: Operator, caches: &Caches, options: &Options) -> O
     let queue = builder.queue();
     watch_facts(watch_scheme(builder, caches), caches)
         .enabled_by(FEATURE, options.buckets)
-        .predicate(|old, new| {
-            has_lost_ready(old, new) || is_edited_in_pause(old, new) || is_generation_due(old, new)
-        })
+        .predicate(needs_reconcile)
         .listens(&caches.buckets, rivals.on_bucket(&queue))
         .listens(&caches.buckets, on_alias_move(queue.clone()))
         .listens(&caches.clusters, rivals.on_cluster(&queue))
         .effects(BucketEffects::new(options.access.clone(), rivals, events))
         .status(bucket::CONTRACT)
+}
+
+fn needs_reconcile(old: &Bucket, new: &Bucket) -> bool {
+    has_lost_ready(old, new) || is_edited_in_pause(old, new) || is_generation_due(old, new)
 }
 
 fn add_bucket_controller(

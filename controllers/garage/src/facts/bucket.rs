@@ -19,10 +19,7 @@ use routewright_crds::{
 use serde::{Deserialize, Deserializer, de::DeserializeOwned};
 use serde_json::Value;
 
-use super::{
-    remainder::has_foreign_finalizer,
-    unknown_fields::{KnownFields, describe_problems},
-};
+use super::unknown_fields::{KnownFields, describe_problems, has_foreign_finalizer};
 
 /// The condition that exposure writes.
 pub(crate) const EXPOSED: &str = "WebsiteExposed";

@@ -19,15 +19,13 @@ use serde_json::Value;
 use super::{
     key::CachedKey,
     reference::{name_of, namespace_of},
-    unknown_fields::{KnownFields, describe_problems},
+    unknown_fields::{KnownFields, describe_problems, has_foreign_finalizer},
 };
 
 /// The reason of the Warning event.
 pub(crate) const UNKNOWN_FIELD: &str = "UnknownField";
 /// Selects every object, since no name is `-`. It tells the second watch from the first in metrics and logs.
 const EVERY_NAME: &str = "metadata.name!=-";
-/// The end of garage-operator's finalizers. That operator knows the fields of its own objects.
-const FOREIGN_FINALIZERS: &str = ".garage.rajsingh.info/finalizer";
 
 /// A kind whose spec is open.
 pub(crate) trait OpenKind: Cached + Resource<DynamicType = ()> {
@@ -109,12 +107,6 @@ fn read_url_entries(spec: &Value) -> Vec<UrlEntry> {
         (WebsiteUrl::Public, "public-url"),
     ];
     defaults.into_iter().filter_map(read).collect()
-}
-
-/// Whether garage-operator manages the object.
-pub(super) fn has_foreign_finalizer(metadata: &ObjectMeta) -> bool {
-    let mut finalizers = metadata.finalizers.iter().flatten();
-    finalizers.any(|name| name.ends_with(FOREIGN_FINALIZERS))
 }
 
 /// The remainder of one object.

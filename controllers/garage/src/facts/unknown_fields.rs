@@ -127,6 +127,15 @@ pub(crate) fn describe_problems(unknown: &[UnknownField], others: Vec<String>) -
     (!all.is_empty()).then(|| all.join(", "))
 }
 
+/// The end of garage-operator's finalizers. That operator knows the fields of its own objects.
+const FOREIGN_FINALIZERS: &str = ".garage.rajsingh.info/finalizer";
+
+/// Whether garage-operator manages the object.
+pub(super) fn has_foreign_finalizer(metadata: &kube::core::ObjectMeta) -> bool {
+    let mut finalizers = metadata.finalizers.iter().flatten();
+    finalizers.any(|name| name.ends_with(FOREIGN_FINALIZERS))
+}
+
 #[cfg(test)]
 mod tests {
     use routewright_crds::GarageKey;

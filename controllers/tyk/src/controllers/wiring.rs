@@ -226,17 +226,13 @@ impl Wiring<'_> {
     fn register_contexts(&self, operator: Operator, prober: Arc<dyn Prober>) -> Operator {
         let (effects, health) = (self.build_context_effects(prober), self.health.clone());
         let builder = operator.controller(ContextController(self.index.clone()));
-        // The index names only the contexts whose verdict changes, and each generation needs its status.
-        let builder = self
-            .attach_to_index(builder, &self.caches.contexts)
-            .predicate(|_, _| false);
+        let builder = self.attach_to_index(builder, &self.caches.contexts);
         let on_crd = builder.enqueue_affected(|_, _| false, |_, _| true);
+        // The index names only the contexts whose verdict changes, and each generation needs its status.
         builder
+            .predicate(|_, _| false)
             .listens(&effects.schema.crd, on_crd)
-            .waits_for(move || {
-                health.clear();
-                std::future::ready(())
-            })
+            .waits_for(move || clear_health(&health))
             .effects(effects)
             .status(connectivity::CONTRACT)
     }
@@ -576,4 +572,9 @@ impl Routes for IndexedRoutes {
         }
         Some(served)
     }
+}
+
+fn clear_health(health: &ConnectionHealth) -> std::future::Ready<()> {
+    health.clear();
+    std::future::ready(())
 }

@@ -63,10 +63,7 @@ impl Limit {
                 "{path}/ may arrive without its slash (give the rule one target, and the definition no urlRewrite, to confine \
                  that to methods outside OpenAPI)"
             ),
-            Self::TrailingSlash => &format!(
-                "{}/ arrives without its slash (enable the extension precedence)",
-                path.trim_end_matches('/')
-            ),
+            Self::TrailingSlash => &describe_lost_slash(path),
             Self::RedirectUrl if is_ranked => {
                 "a redirect drops or decodes parts of the URL (set spec.gateway.javascript)"
             }
@@ -133,6 +130,11 @@ impl Limit {
         };
         format!("{self:?}: {sentence}")
     }
+}
+
+fn describe_lost_slash(path: &str) -> String {
+    let folder = path.trim_end_matches('/');
+    format!("{folder}/ arrives without its slash (enable the extension precedence)")
 }
 
 /// The Gateways on which a route's requests may pass a selector, each with whether such a selector reads forms.

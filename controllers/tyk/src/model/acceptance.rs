@@ -86,7 +86,9 @@ pub(super) fn finish(draft: Draft, claims: &Claims) -> (RouteAnswer, Vec<Offer>)
             .map(|policy| (policy.clone(), gateway.clone()))
     });
     let policies = policies.collect();
-    let h2c_gateways = draft.gateways.keys().filter(|_| draft.has_h2c).cloned().collect();
+    let h2c_gateways = draft
+        .has_h2c
+        .then(|| Arc::new(draft.gateways.keys().cloned().collect()));
     for (key, gateway) in draft.gateways {
         let mut parents = draft.parents.iter().zip(&by_parent);
         let is_kept = parents.any(|(parent, one)| parent.gateway == key && *one == Disposition::Keep);

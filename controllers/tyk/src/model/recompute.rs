@@ -326,8 +326,11 @@ impl Model {
             let [had, has] =
                 [old.as_deref(), new.as_ref()].map(|answer| answer.map_or(&[][..], |one| &one.policies));
             self.recount_policies(had, has, pass);
-            let [had, has] =
-                [old.as_deref(), new.as_ref()].map(|answer| answer.map_or(&[][..], |one| &one.h2c_gateways));
+            let [had, has] = [old.as_deref(), new.as_ref()].map(|answer| {
+                answer
+                    .and_then(|one| one.h2c_gateways.as_deref())
+                    .map_or(&[][..], Vec::as_slice)
+            });
             self.recount_h2c(had, has, pass);
             if new.is_none() {
                 self.failing.remove(&key);

@@ -100,7 +100,7 @@ pub struct Rule {
     /// sessionPersistence
     pub session: Option<Box<SessionCookie>>,
     /// The fields that need an extension.
-    pub needs: Vec<Need>,
+    pub needs: Box<[Need]>,
     /// Why the rule cannot be served with any extensions.
     pub problems: Vec<Problem>,
     /// The rule or one of its backends has a filter that may decide who gets access.

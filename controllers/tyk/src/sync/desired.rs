@@ -68,7 +68,7 @@ pub(super) struct Entry {
     /// The context whose credential does the work; `None` for any.
     pub(super) context: Option<Key>,
     /// Sorted by id. A map would take 500 bytes for one API.
-    apis: Vec<(Arc<str>, Want)>,
+    apis: Box<[(Arc<str>, Want)]>,
     /// See [`Job::certificates`].
     pub(super) certificates: Box<[(Arc<str>, CertificateUse)]>,
     /// See [`Job::wanted_elsewhere`].
@@ -85,7 +85,7 @@ impl Entry {
         Self {
             owner: Arc::new(owner),
             context: None,
-            apis: Vec::new(),
+            apis: Box::default(),
             certificates: Box::default(),
             wanted_elsewhere: Box::default(),
             partners: None,
@@ -118,10 +118,16 @@ impl Entry {
 
     pub(super) fn set(&mut self, id: Arc<str>, want: Want) {
         match self.position(&id) {
-            Ok(at) => drop(self.apis.splice(at..=at, [(id, want)])),
+            Ok(at) => {
+                if let Some(slot) = self.apis.get_mut(at) {
+                    *slot = (id, want);
+                }
+            }
             Err(at) => {
-                self.apis.reserve_exact(1);
-                self.apis.insert(at, (id, want));
+                let mut apis = Vec::from(std::mem::take(&mut self.apis));
+                apis.reserve_exact(1);
+                apis.insert(at, (id, want));
+                self.apis = apis.into();
             }
         }
     }
@@ -176,7 +182,9 @@ impl Entry {
         if !has_same_owner {
             self.owner = Arc::new(job.owner.clone());
         }
-        self.apis.retain(|(_, want)| *want != Want::Gone);
+        let mut apis = Vec::from(std::mem::take(&mut self.apis));
+        apis.retain(|(_, want)| *want != Want::Gone);
+        self.apis = apis.into();
         self.update(|_, want| (*want == Want::Absent).then_some(Want::Owed));
         for id in &job.remove {
             let is_gone = before.get(id) == Some(&Want::Gone);

@@ -165,7 +165,7 @@ pub fn write(seed: u64) -> History {
     if has_protocols {
         actions = protocol_steps::add_protocols(&mut random, actions);
     }
-    if seed % MISTAKE_EVERY == 0 {
+    if seed.is_multiple_of(MISTAKE_EVERY) {
         let mut mistakes = Random::seeded(seed.rotate_left(32));
         add_mistake(&mut mistakes, &mut actions, spoil_context());
         if has_protocols {

@@ -287,7 +287,7 @@ pub(in crate::model) struct RouteAnswer {
     /// Each BackendTLSPolicy of the route's backends, with each Gateway that the route attaches to.
     pub(in crate::model) policies: Box<[(Key, Key)]>,
     /// The Gateways that the route attaches to, if a backend speaks HTTP/2 without TLS.
-    pub(in crate::model) h2c_gateways: Box<[Key]>,
+    pub(in crate::model) h2c_gateways: Option<Arc<Vec<Key>>>,
 }
 
 /// The stored results of the stages.

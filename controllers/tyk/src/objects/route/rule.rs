@@ -88,7 +88,7 @@ pub(super) fn read_rule(at: Field<'_>, is_grpc: bool) -> Rule {
         rule.matches.append(&mut covers);
         rule.has_custom_filter = has_custom_filter;
     });
-    rule.needs = needs.into_list();
+    rule.needs = needs.into_list().into();
     rule
 }
 

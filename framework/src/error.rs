@@ -319,6 +319,12 @@ pub(crate) fn classify_with_cause(error: &kube::Error) -> (ErrorClass, String) {
 
 /// Returns the chain of causes of a failed connection, without the parts that change with each try.
 fn describe_cause(error: &kube::Error) -> Option<String> {
+    // A client that sends through another one wraps the errors of that one's bodies.
+    if let kube::Error::Service(inner) = error
+        && let Some(wrapped) = inner.downcast_ref::<kube::Error>()
+    {
+        return describe_cause(wrapped);
+    }
     let first: &(dyn Error + 'static) = match error {
         kube::Error::Service(inner) if !inner.is::<ReconcileError>() => inner.as_ref(),
         kube::Error::HyperError(inner) => inner,

@@ -349,8 +349,6 @@ async fn the_time_of_a_connection_in_the_pool_does_not_count_against_a_request()
     // An answer that stops half-way still ends.
     read_request(&mut connection).await;
     connection.write_all(head).await.unwrap();
-    // A paused clock could jump to the timeout before the client has read the head.
-    tokio::time::sleep(SECOND / 10).await;
     tokio::time::pause();
     let error = tokio::time::timeout(70 * SECOND, answer).await.unwrap().unwrap();
     let error = ReconcileError::from_kube("get", &error.unwrap_err());

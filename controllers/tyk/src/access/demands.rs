@@ -67,6 +67,7 @@ pub(crate) struct OutrankedRules {
 impl OutrankedRules {
     /// Corrects the condition of a route. A rule's protection does not apply to the requests that another route gets.
     pub(crate) fn correct(&self, condition: &Condition) -> Condition {
+        const EXCEPTION: &str = " (except where another route comes first)";
         let mut texts = read_demands(Some(&condition.message), 0);
         let unguarded = [RuleDemand::NOTHING, RuleDemand::Dropped].map(|demand| demand.to_string());
         let mut is_enforced = true;
@@ -74,7 +75,7 @@ impl OutrankedRules {
             if self.losing.contains(&index) && !unguarded.contains(text) {
                 is_enforced = false;
                 *text = if self.serving.contains(&index) {
-                    format!("{text} (except where another route comes first)")
+                    format!("{}{EXCEPTION}", text.trim_end_matches(EXCEPTION))
                 } else {
                     RuleDemand::Dropped.to_string()
                 };

@@ -1,11 +1,11 @@
 //! The shapes of routes that come from an Ingress controller.
 
-use routewright_tyk::translate::translate;
+use routewright_tyk::{objects::Kind, translate::translate};
 use serde_json::json;
 
 use super::{
     filters::with_rules,
-    site::{Cluster, object, on_each_gateway},
+    site::{Cluster, object, on_each_gateway, route, service, spec},
 };
 
 #[test]
@@ -64,6 +64,54 @@ fn a_regular_expression_that_an_earlier_one_hides_is_reported() {
 }
 
 #[test]
+fn a_regular_expression_that_another_route_hides_is_reported_while_that_lasts() {
+    let by_regex = |value: &str| json!({"path": {"type": "RegularExpression", "value": value}});
+    let with_method = json!({"path": by_regex("(?i)/.*")["path"], "method": "PUT"});
+    on_each_gateway("all", |site| {
+        let build = |key, age, host, backend, matched: &serde_json::Value| {
+            route(key, age, spec(&[host], &[(backend, &matched.to_string())]))
+        };
+        site.apply([build("blue/api", 2, "a.h", "b", &by_regex("(?i)/api.*"))]);
+        for (age, host, matched, is_hidden) in [
+            (1, "a.h", by_regex("(?i)/.*"), true),
+            (3, "a.h", by_regex("(?i)/.*"), false),
+            (1, "a.h", by_regex("(?i)/a.*"), true),
+            (1, "a.h", by_regex("(?i)/b.*"), false),
+            (1, "a.h", with_method.clone(), false),
+            (1, "*.h", by_regex("(?i)/.*"), false),
+            (1, "a.h", json!({"path": {"value": "/"}}), false),
+            (1, "a.h", by_regex("/.*"), true),
+        ] {
+            site.apply([build("red/all", age, host, "a", &matched)]);
+            let conditions = site.cluster.conditions("blue/api");
+            let wanted =
+                "spec.rules[0].matches[0].path: host a.h: every request is served by HTTPRoute red/all";
+            let is_reached = site.ask("GET a.h/api/x", &[]).name_backend() == "b";
+            assert_eq!(
+                (conditions.contains(wanted), is_reached),
+                (is_hidden, !is_hidden),
+                "{matched}: {conditions}"
+            );
+            assert!(!site.cluster.conditions("red/all").contains("PartiallyInvalid"));
+        }
+        // The remedy that the message names helps, and so does the end of the other route.
+        assert!(site.cluster.conditions("blue/api").contains("use PathPrefix"));
+        site.apply([build(
+            "blue/api",
+            2,
+            "a.h",
+            "b",
+            &json!({"path": {"value": "/api"}}),
+        )]);
+        site.expect(&[], &[("GET a.h/api/x", "b"), ("GET a.h/x", "a")]);
+        site.apply([build("blue/api", 2, "a.h", "b", &by_regex("(?i)/api.*"))]);
+        site.cluster.delete(Kind::HttpRoute, "red/all");
+        site.apply([]);
+        assert_eq!(site.cluster.list_troubles(), [""; 0]);
+    });
+}
+
+#[test]
 fn the_usual_names_of_http_2_mean_h2c_and_the_route_says_that_websockets_fail() {
     for protocol in ["kubernetes.io/h2c", "h2c", "http2", "GRPC"] {
         let mut cluster = Cluster::new("all");
@@ -76,4 +124,30 @@ fn the_usual_names_of_http_2_mean_h2c_and_the_route_says_that_websockets_fail() 
         );
         assert!(cluster.limits("red/r") == ["WebSockets"], "{protocol}");
     }
+}
+
+#[test]
+fn the_refusals_of_a_host_header_and_of_an_external_name_name_what_works() {
+    on_each_gateway("all", |site| {
+        site.apply([with_rules("[{filters: [{type: RequestHeaderModifier, requestHeaderModifier: {set: [{name: Host, value: inner.test}]}}]}]")]);
+        let conditions = site.cluster.conditions("red/r");
+        assert!(
+            conditions.contains("set hostname in a filter of type URLRewrite"),
+            "{conditions}"
+        );
+        site.apply([with_rules(
+            "[{filters: [{type: URLRewrite, urlRewrite: {hostname: inner.test}}]}]",
+        )]);
+        assert_eq!(site.ask("GET h/", &[]).echo()["headers"]["host"], "inner.test");
+    });
+    let mut cluster = Cluster::new("all");
+    let external = json!({"type": "ExternalName", "externalName": "example.com", "ports": [{"port": 80}]});
+    cluster.set([object("v1", "Service", "red/a", 0, external), with_rules("[{}]")]);
+    let conditions = cluster.conditions("red/r");
+    assert!(
+        conditions.contains("use a Service without a selector, and an EndpointSlice"),
+        "{conditions}"
+    );
+    cluster.set(service("red/a", "192.0.2.9:80"));
+    assert_eq!(cluster.list_troubles(), [""; 0]);
 }

@@ -164,6 +164,27 @@ fn a_rule_whose_path_an_older_route_serves_does_not_claim_to_protect_it() {
 }
 
 #[test]
+fn a_rule_that_the_regular_expression_of_an_older_route_hides_does_not_claim_to_protect_it() {
+    on_each_tyk(&json!({}), |site| {
+        site.server
+            .create(build_filter("shop/keys", yaml("{apiKey: {}}")));
+        for (name, mut rules, pattern) in [
+            ("a-open", build_rules(&["/"]), "(?i)/.*"),
+            ("admin", build_filtered("keys"), "(?i)/admin.*"),
+        ] {
+            rules[0]["matches"] = json!([{"path": {"type": "RegularExpression", "value": pattern}}]);
+            site.add_rules(name, rules);
+            site.await_condition(name, "Accepted", "Accepted");
+        }
+        site.await_condition("admin", DEMANDS, "Outranked: rule 0: dropped");
+        assert_eq!(site.get_path("/admin", &[]).status, 200);
+        site.server.delete("HTTPRoute", "shop", "a-open");
+        site.await_condition("admin", DEMANDS, "Enforced");
+        await_text("401", || site.get_path("/admin", &[]).status.to_string());
+    });
+}
+
+#[test]
 fn a_rule_switches_between_filters_without_rejecting_a_valid_token() {
     let issuer = Issuer::new();
     let token = issuer.sign("{}");

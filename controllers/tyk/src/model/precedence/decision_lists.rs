@@ -332,7 +332,12 @@ impl Decisions {
         list
     }
 
-    fn list_by_precedence(&self, place: &Place, viewer: &Claimant) -> Vec<&Contribution> {
+    /// Lists the matches of a place that share a data plane with `viewer`, in the order in which they get requests.
+    pub(in crate::model) fn list_by_precedence(
+        &self,
+        place: &Place,
+        viewer: &Claimant,
+    ) -> Vec<&Contribution> {
         let mut found: Vec<&Contribution> = self
             .list_admitted(place)
             .filter(|one| one.claimant.shares_data_plane(viewer))

@@ -1,9 +1,12 @@
-//! Finds the matches of a route that get no request, because an earlier regular expression of their folder takes them all.
+//! Finds the matches that get no request, because an earlier regular expression of their folder takes them all.
 
-use crate::objects::{
-    HttpRoute,
-    pattern::Beginning,
-    route::{Match, Refinement},
+use crate::{
+    model::precedence::decision_lists::{Contribution, Decisions},
+    objects::{
+        HttpRoute, Key,
+        pattern::Beginning,
+        route::{Match, Refinement},
+    },
 };
 
 /// Returns the regular expression of a match that has no other condition.
@@ -50,4 +53,20 @@ pub(super) fn list_hidden(route: &HttpRoute, is_served: impl Fn(usize) -> bool) 
         }
     }
     hidden
+}
+
+/// Returns another route whose regular expression comes before that of `own` at its place, and takes all of its requests.
+pub(super) fn find_hiding_route<'a>(own: &Contribution, decisions: &'a Decisions) -> Option<&'a Key> {
+    let beginning = Beginning::of(&own.pattern.as_ref()?.regex);
+    let ranked = decisions
+        .list_by_precedence(&own.place, &own.claimant)
+        .into_iter();
+    let mut earlier = ranked.take_while(|one| (&one.claimant, one.position) != (&own.claimant, own.position));
+    let hiding = earlier.find(|one| {
+        let has_no_other_condition = one.specificity == (true, false, 0, 0);
+        let pattern = one.pattern.as_ref().filter(|_| has_no_other_condition);
+        one.claimant.route != own.claimant.route
+            && pattern.is_some_and(|pattern| Beginning::of(&pattern.regex).covers(&beginning))
+    })?;
+    Some(&hiding.claimant.route)
 }

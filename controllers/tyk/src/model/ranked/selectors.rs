@@ -7,8 +7,9 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use reconcile_kit::Condition;
 
-use super::{leaves::derive_plan, public_leaf};
+use super::{hidden_matches::find_hiding_route, leaves::derive_plan, public_leaf};
 use crate::{
+    access::demands::{AUTHENTICATION, OutrankedRules},
     model::{
         common::messages,
         precedence::decision_lists::{Decisions, FALL_THROUGH_LIMIT, PLACE_LIMIT},
@@ -16,7 +17,7 @@ use crate::{
     },
     ranked::{Branch, Entrance, Role, Selector},
     translate::{identity, identity_of},
-    verdict::{ApiPlan, Notice, RouteVerdict},
+    verdict::{ApiPlan, Notice, ParentVerdict, RouteVerdict},
 };
 
 /// The bytes of checks from other places that all selectors of a route share. A document has each check once per method, and
@@ -30,6 +31,7 @@ pub(in crate::model) fn name_fronts(place: &str) -> [String; 2] {
 
 /// Adds the fronts of the offers that a route makes, once all contributions are settled.
 pub(in crate::model) fn add_fronts(verdict: &mut RouteVerdict, offers: Vec<Offer>, decisions: &Decisions) {
+    report_hidden(verdict, &offers, decisions);
     let (mut seen, mut crowded, mut leaves) = (BTreeSet::new(), BTreeSet::new(), None);
     let conditional = offers
         .iter()
@@ -127,25 +129,66 @@ fn report_crowded(verdict: &mut RouteVerdict, crowded: &BTreeSet<(usize, usize, 
                 PLACE_LIMIT.bytes >> 10
             )
         }));
-        let is_accepted = parent
-            .conditions
-            .first()
-            .is_some_and(|accepted| accepted.reason == "Accepted");
-        if message.is_empty() || !is_accepted {
-            continue;
+        add_dropped(parent, message);
+    }
+}
+
+/// Reports the matches that a regular expression of another route hides. Their protection then applies to no request.
+fn report_hidden(verdict: &mut RouteVerdict, offers: &[Offer], decisions: &Decisions) {
+    if offers.iter().all(|offer| offer.contribution.pattern.is_none()) {
+        return;
+    }
+    for (position, parent) in verdict.parents.iter_mut().enumerate() {
+        let (mut rules, mut hidden) = (OutrankedRules::default(), BTreeSet::new());
+        let matches = offers
+            .iter()
+            .filter(|offer| offer.parents.contains(&position) && !offer.contribution.branches.is_empty());
+        for offer in matches {
+            let (own, host) = (
+                &offer.contribution,
+                offer.front.as_ref().and_then(|front| front.host.as_deref()),
+            );
+            let (rule, at) = own.position;
+            let Some(other) = find_hiding_route(own, decisions).filter(|_| decisions.is_admitted(own)) else {
+                rules.serving.insert(rule);
+                continue;
+            };
+            rules.losing.insert(rule);
+            hidden.insert(format!(
+                "Dropped Rule {rule}: spec.rules[{rule}].matches[{at}].path: {}: every request is served by {}, whose wider \
+                 regular expression comes first; use PathPrefix in one of the two rules, or put both into one route with this rule first",
+                messages::host(host),
+                other.route_title()
+            ));
         }
-        match parent
+        add_dropped(parent, messages::list(hidden));
+        for demands in parent
             .conditions
             .iter_mut()
-            .find(|condition| condition.type_ == "PartiallyInvalid")
+            .filter(|one| one.type_ == AUTHENTICATION)
         {
-            Some(condition) => condition.message = format!("{}; {message}", condition.message),
-            None => parent.conditions.push(Condition::new(
-                "PartiallyInvalid",
-                true,
-                "UnsupportedValue",
-                message,
-            )),
+            *demands = rules.correct(demands);
         }
+    }
+}
+
+/// Adds a message to PartiallyInvalid of an accepted parent, unless the message is empty.
+fn add_dropped(parent: &mut ParentVerdict, message: String) {
+    let accepted = parent.conditions.first();
+    if message.is_empty() || accepted.is_none_or(|accepted| accepted.reason != "Accepted") {
+        return;
+    }
+    match parent
+        .conditions
+        .iter_mut()
+        .find(|condition| condition.type_ == "PartiallyInvalid")
+    {
+        Some(condition) => condition.message = format!("{}; {message}", condition.message),
+        None => parent.conditions.push(Condition::new(
+            "PartiallyInvalid",
+            true,
+            "UnsupportedValue",
+            message,
+        )),
     }
 }

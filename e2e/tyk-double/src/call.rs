@@ -30,6 +30,8 @@ pub(crate) struct Memory {
     pub(crate) absolute: bool,
     /// The path before the last rewrite. It selects the operation that changes the response.
     pub(crate) path_before_rewrite: Option<String>,
+    /// The last API has rewritten the URL.
+    pub(crate) is_rewritten: bool,
     /// The number of rewrites to `tyk://` so far.
     pub(crate) loops: usize,
     /// The last of them lacked `check_limits=true`.

@@ -164,6 +164,7 @@ impl<'a> Visit<'a> {
     ) -> Result<Step<'a>, Refusal> {
         let changes = self.response_changes(call);
         let old_authority = call.url.authority.clone();
+        call.memory.is_rewritten = rewritten.is_some();
         if let Some(url) = rewritten {
             call.url = url;
         }
@@ -277,7 +278,9 @@ impl<'a> Visit<'a> {
         let mut removed = own.into_iter().flat_map(|changes| &changes.remove);
         let hides_client =
             program.hides_client || removed.any(|name| name.eq_ignore_ascii_case("x-forwarded-for"));
-        self.strip(call);
+        if self.around.switches.strips_rewrites || !call.memory.is_rewritten {
+            self.strip(call);
+        }
         let backend = program.target();
         if !(call.memory.absolute && program.rewrites) {
             let (backend, is_root) = (backend.ok_or((500, PROXY_FAILED))?, call.url.path.len() <= 1);

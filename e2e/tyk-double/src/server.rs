@@ -85,12 +85,12 @@ fn shared(
 ) -> Shared {
     Shared {
         listen: address.to_string(),
+        state: crate::state::State::new(settings.switches).into(),
         settings,
         address,
         data,
         tls,
         ports,
-        state: Default::default(),
         plane: Default::default(),
         served: Default::default(),
         faults: Default::default(),

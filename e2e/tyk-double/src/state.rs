@@ -90,9 +90,23 @@ pub(crate) struct State {
     pub(crate) counters: Counters,
     pub(crate) key_sets: KeySets,
     pub(crate) policies: Policies,
+    cleans_listen_paths: bool,
 }
 
 impl State {
+    pub(crate) fn new(switches: Switches) -> Self {
+        Self {
+            cleans_listen_paths: switches.cleans_listen_paths,
+            ..Self::default()
+        }
+    }
+
+    fn read_listen_path(&self, file: &File) -> String {
+        let written = &file.definition.path;
+        let cleaned = crate::url::cleaned(written).filter(|_| self.cleans_listen_paths);
+        cleaned.unwrap_or_else(|| written.clone())
+    }
+
     /// Returns a number that has not been used yet.
     pub(crate) fn fresh(&mut self) -> u64 {
         self.made += 1;
@@ -109,7 +123,7 @@ impl State {
             }
             let path = match self.unchanged(id, file) {
                 Some(api) => api.listen.text.clone(),
-                None => file.definition.path.clone(),
+                None => self.read_listen_path(file),
             };
             *places.entry((file.definition.domain.clone(), path)).or_default() += 1;
         }
@@ -127,7 +141,7 @@ impl State {
                     .get(&(file.definition.domain.clone(), path.to_owned()))
                     .is_some_and(|number| *number > 1)
             };
-            let mut path = file.definition.path.clone();
+            let mut path = self.read_listen_path(file);
             let kept = self.loaded.get(id).is_some_and(|api| api.listen.text == path);
             if taken(&path) && !kept {
                 path = format!("{path}-{id}");

@@ -17,6 +17,10 @@ pub struct Switches {
     pub skip_cleaning: bool,
     /// `ignore_canonical_mime_header_key`: a header that is set in another spelling than `X-Name` adds a line.
     pub raw_header_names: bool,
+    /// As from Tyk 5.15: `//`, `.` and `..` in a listen path are resolved, also inside a pattern.
+    pub cleans_listen_paths: bool,
+    /// As up to Tyk 5.15, and later with `apply_strip_listen_path_to_url_rewrite`: a rewritten URL loses the listen path too.
+    pub strips_rewrites: bool,
 }
 
 impl Switches {
@@ -29,6 +33,8 @@ impl Switches {
         websockets: false,
         skip_cleaning: false,
         raw_header_names: false,
+        cleans_listen_paths: false,
+        strips_rewrites: true,
     };
     /// [`Self::ON`] with raw header names and WebSockets. Ports are allowed by [`Double::ports`](crate::Double::ports).
     pub const EXTENDED: Self = Self {
@@ -45,5 +51,17 @@ impl Switches {
         websockets: false,
         skip_cleaning: false,
         raw_header_names: false,
+        cleans_listen_paths: false,
+        strips_rewrites: true,
     };
+
+    /// Returns these settings on Tyk 5.16. `has_opt_out` is `apply_strip_listen_path_to_url_rewrite`.
+    #[must_use]
+    pub const fn on_tyk_5_16(self, has_opt_out: bool) -> Self {
+        Self {
+            cleans_listen_paths: true,
+            strips_rewrites: has_opt_out,
+            ..self
+        }
+    }
 }

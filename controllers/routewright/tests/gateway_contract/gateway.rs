@@ -38,7 +38,7 @@ pub(crate) struct Gateway {
 impl Gateway {
     pub(crate) fn start(given: &Given, switches: Switches) -> Self {
         match given {
-            Given::Double => Self::stand_in(switches),
+            Given::Double => Self::stand_in(switches, |settings| settings),
             Given::Tyk(given) => {
                 let tyk = TykGateway::start(given, switches, SECRET);
                 Self {
@@ -52,7 +52,11 @@ impl Gateway {
         }
     }
 
-    fn stand_in(switches: Switches) -> Self {
+    /// Starts the stand-in. `adjust` edits its settings.
+    pub(crate) fn stand_in(
+        switches: Switches,
+        adjust: impl Fn(double::Switches) -> double::Switches,
+    ) -> Self {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(2)
             .enable_all()
@@ -60,10 +64,10 @@ impl Gateway {
             .unwrap();
         let settings = double::Double::gateway().secret(SECRET);
         let settings = match switches {
-            Switches::On => settings.switches(double::Switches::ON),
-            Switches::Off => settings.switches(double::Switches::OFF),
+            Switches::On => settings.switches(adjust(double::Switches::ON)),
+            Switches::Off => settings.switches(adjust(double::Switches::OFF)),
             Switches::Extended => settings
-                .switches(double::Switches::EXTENDED)
+                .switches(adjust(double::Switches::EXTENDED))
                 .ports(tyk_gateway::PORTS),
         };
         let settings = settings.environment("TYK_SECRET_OF_THE_TEST", "the-secret-itself");

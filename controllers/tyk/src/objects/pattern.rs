@@ -138,7 +138,20 @@ fn to_listen_pattern(pattern: &str) -> Option<String> {
         rest.extend([pattern.get(start..=opening)?, "?:"]);
         start = opening + 1;
     }
-    Some(rest + pattern.get(start..)? + ")")
+    Some(protect_slashes(&(rest + pattern.get(start..)? + ")")))
+}
+
+/// Escapes each slash that ends an empty piece, `.` or `..`. Tyk 5.15 cleans a listen path like the path of a file.
+fn protect_slashes(pattern: &str) -> String {
+    let mut protected = String::with_capacity(pattern.len());
+    for character in pattern.chars() {
+        if character == '/' && ["/", "/.", "/.."].iter().any(|end| protected.ends_with(end)) {
+            protected.push_str(r"\x2f");
+        } else {
+            protected.push(character);
+        }
+    }
+    protected
 }
 
 /// Collects the offsets of the parentheses that open capturing groups.

@@ -30,6 +30,7 @@ mod ports;
 mod protection;
 mod protection_changes;
 mod refusals;
+mod releases;
 mod s3;
 mod scopes;
 mod sessions;

@@ -244,6 +244,16 @@ fn on_gateways(gateways: impl IntoIterator<Item = Given>, extensions: &str, stor
 }
 
 impl Site {
+    /// Replaces the gateway by an empty stand-in that plays Tyk 5.16, with or without its opt-out for rewrites.
+    pub(crate) fn move_to_tyk_5_16(&mut self, has_opt_out: bool) {
+        // The old gateway frees the hop port first.
+        self.gateway = Gateway::start(&Given::Double, Switches::Off);
+        self.gateway = Gateway::stand_in(Switches::Extended, |settings| settings.on_tyk_5_16(has_opt_out));
+        self.is_real = false;
+        self.written.clear();
+        self.apply([]);
+    }
+
     /// Applies objects, and brings the gateway in line with one reload. Returns the number of documents that changed.
     pub(crate) fn apply(&mut self, objects: impl IntoIterator<Item = Value>) -> usize {
         self.cluster.set(objects);

@@ -129,6 +129,26 @@ async fn a_gateway_is_programmed_once_its_pods_are_ready_and_a_restart_writes_no
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_default_image_is_the_release_that_the_manual_calls_tested() {
+    let deployment = serving().await.get("Deployment", "public-tyk");
+    let image = deployment["spec"]["template"]["spec"]["containers"][0]["image"]
+        .as_str()
+        .unwrap();
+    let (release, _patch) = image.split_once(":v").unwrap().1.rsplit_once('.').unwrap();
+    let mut rows = include_str!("../../../../../docs/src/how-to/install.md").lines();
+    let row = rows
+        .find(|row| row.starts_with("| Tyk Gateway, open source |"))
+        .unwrap();
+    assert!(
+        row.split(" | ")
+            .nth(2)
+            .unwrap()
+            .starts_with(&format!("{release};")),
+        "{image}: {row}"
+    );
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_deleted_gateway_leaves_no_child_and_holds_no_route() {
     let mut story = serving().await;
     assert_eq!(finalizers(&story), json!(["routewright.dev/tyk-httproute"]));

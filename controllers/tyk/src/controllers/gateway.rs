@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use jiff::Timestamp;
 use kube::Resource as _;
 use reconcile_kit::{
     Condition, Controller, End, Entries, Entry, Limits, Object as _, Outcome, Plan, ReconcileError, Report,
@@ -17,11 +18,12 @@ use super::{
     last_served::{RECONCILED, keep_object_accepted},
     replicas::report_replicas,
     report::{AWAIT_ROUTES, report_without_status, to_note},
+    start::await_start,
 };
 use crate::{
     index::{Answer, Index, WatchedGateway},
     sync::{REPLICAS_IN_SYNC, Syncing},
-    verdict::{Connection, GatewayVerdict, ListenerVerdict},
+    verdict::{Connection, GatewayVerdict, ListenerVerdict, PlaneDemand},
 };
 
 /// The status fields that this controller owns, including conditions of listeners. Writes use force, because the class
@@ -98,6 +100,9 @@ impl Controller for GatewayController {
             await_closed_ports(&mut report, object, &self.0, connection);
         }
         report_replicas(&mut report, object, &*self.1, connection.as_slice());
+        if matches!(gateway.demand, PlaneDemand::Deploy(_)) {
+            await_start(&mut report, object.conditions(), Timestamp::now());
+        }
         report.field("listeners", build_listeners(&listeners))
     }
 }

@@ -17,6 +17,7 @@ mod ports;
 mod replicas;
 mod report;
 mod route_queues;
+mod start;
 pub mod status_gauges;
 mod tyk_access;
 mod wiring;

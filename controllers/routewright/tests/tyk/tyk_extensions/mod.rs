@@ -10,6 +10,7 @@ mod connection_age;
 mod differential;
 mod fail_closed;
 mod filters;
+mod first_start;
 mod grpc;
 mod grpc_peers;
 mod holds;

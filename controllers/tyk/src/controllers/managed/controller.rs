@@ -20,7 +20,7 @@ use super::{
     redis_run::{PERSISTENT_RUN, RedisRuns},
 };
 use crate::{
-    controllers::report::report_without_status,
+    controllers::{report::report_without_status, start::STARTING},
     index::{Answer, Index, WatchedGateway},
     objects::managed::DATA_PLANE_READY,
     verdict::{ManagedPlane, PlaneDemand},
@@ -101,7 +101,7 @@ impl ManagedController {
     }
 }
 
-fn report_plane(names: &Names, plane: &PlannedPlane, children: &Children) -> Report {
+fn report_plane(names: &Names, plane: &PlannedPlane, children: &Children, was_ready: bool) -> Report {
     let tyk = children.find(&DEPLOYMENTS, &names.tyk.name);
     if plane.has_lost_data && tyk.is_some_and(|tyk| tyk.state == ChildState::Updated) {
         let message = format!(
@@ -116,7 +116,8 @@ fn report_plane(names: &Names, plane: &PlannedPlane, children: &Children) -> Rep
     let Some(mut condition) = readiness::judge(children, &plane.workloads) else {
         return Report::untouched(Outcome::Done);
     };
-    let mut report = Report::new(Outcome::Done);
+    let is_starting = condition.reason == "Starting" && !was_ready;
+    let mut report = Report::new(if is_starting { STARTING } else { Outcome::Done });
     if let Some(ignored) = &plane.ignored {
         report = report.note(true, "SettingsIgnored", ignored.clone());
         // The event expires.
@@ -173,7 +174,8 @@ impl Controller for ManagedController {
     }
 
     fn report(&self, gateway: &WatchedGateway, end: End<'_, Self>) -> Report {
-        let has_condition = gateway.conditions().iter().any(|c| c.type_ == DATA_PLANE_READY);
+        let live = gateway.conditions().iter().find(|c| c.type_ == DATA_PLANE_READY);
+        let (has_condition, was_ready) = (live.is_some(), live.is_some_and(|c| c.status == "True"));
         let End::Settled { plan, children, .. } = end else {
             return report_without_status(end);
         };
@@ -181,7 +183,7 @@ impl Controller for ManagedController {
         let was_own = children.0.iter().any(|child| child.state == ChildState::Removed);
         match plan {
             Answer::Known(plane) if !plane.workloads.is_empty() => {
-                report_plane(&Names::of(&gateway.key()), plane, children)
+                report_plane(&Names::of(&gateway.key()), plane, children, was_ready)
             }
             Answer::Known(_) if has_condition => Report::new(Outcome::Done),
             Answer::None if has_condition && was_own => Report::new(Outcome::Done),

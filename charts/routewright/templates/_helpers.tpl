@@ -592,3 +592,29 @@ spec:
 {{- $scheme := ternary "443" "80" (hasPrefix "https:" .) }}
 {{- regexFind "[0-9]+$" (regexFind ":[0-9]+(/|$)" . | trimSuffix "/") | default $scheme }}
 {{- end }}
+
+{{/* The paths in `value` that `schema` does not know, each after a space. */}}
+{{- define "routewright.unknownFields" -}}
+{{- if and (kindIs "map" .value) .schema.properties }}
+{{- range $name, $value := .value }}
+{{- $path := printf "%s.%s" $.path $name }}
+{{- if hasKey $.schema.properties $name }}
+{{- include "routewright.unknownFields" (dict "path" $path "value" $value "schema" (get $.schema.properties $name)) }}
+{{- else }} {{ $path }}
+{{- end }}
+{{- end }}
+{{- else if and (kindIs "slice" .value) (hasKey .schema "items") }}
+{{- range $index, $value := .value }}
+{{- include "routewright.unknownFields" (dict "path" (printf "%s[%d]" $.path $index) "value" $value "schema" $.schema.items) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The values in tyk.managed.settings that the API server would drop without a word. */}}
+{{- define "routewright.unknownSettings" -}}
+{{- with .Values.tyk.managed.settings }}
+{{- $version := first ($.Files.Get "files/crds/tyk.tyk.io_operatorcontexts.yaml" | fromYaml).spec.versions }}
+{{- $schema := $version.schema.openAPIV3Schema.properties.spec.properties.managed }}
+{{- include "routewright.unknownFields" (dict "path" "tyk.managed.settings" "value" . "schema" $schema) | trim | replace " " ", " }}
+{{- end }}
+{{- end }}

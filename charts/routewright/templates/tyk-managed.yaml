@@ -13,6 +13,9 @@
 {{- end }}
 {{- $_ := set $context.spec "managed" $settings }}
 {{- $annotations := deepCopy .Values.commonAnnotations }}
+{{- with include "routewright.unknownSettings" . }}
+{{- $_ := set $annotations "routewright.dev/unknown-settings" . }}
+{{- end }}
 {{- /* A rendering without a cluster runs no hook, and has no revisions. */}}
 {{- $isLive := include "routewright.live" . }}
 {{- /*

@@ -174,6 +174,19 @@
     tyk.managed.replicas: {set: 5, at: [OperatorContext/spec/managed/replicas]}
     tyk.managed.settings: {set: {serviceType: NodePort}, at: [OperatorContext/spec/managed]}
 
+# Of these settings, only the misspelt ones are reported.
+- base: {tyk: {managed: {enabled: true}}}
+  values:
+    tyk.managed.settings:
+      set:
+        accesLogs: true
+        env: [{name: A, value: b}]
+        redis: {persistant: true, resources: {limits: {memory: 1Gi}}}
+        service: {type: NodePort, nodePorts: [{port: 80, nodePort: 30080, node: 1}]}
+      at: [OperatorContext/metadata/annotations]
+      has:
+        routewright.dev/unknown-settings: tyk.managed.settings.accesLogs, tyk.managed.settings.redis.persistant, tyk.managed.settings.service.nodePorts[0].node
+
 # The Jobs can start with the longest name, and with references that were written for the operator's Pod.
 - base: {hooksRunBy: argocd, tyk: {enabled: true}}
   values:

@@ -10,6 +10,7 @@ use crate::cli::{
         find_class_context, is_managed,
         link::{Health, Link},
         remedies::{CONNECTION, add_step},
+        report_unknown_settings,
     },
     snapshot::{Fields, Gap, Query, Snapshot, kinds},
 };
@@ -85,6 +86,12 @@ pub(super) fn check_tyk(snapshot: &Snapshot, allows_probes: bool) -> Vec<Link> {
         let subject = format!("Tyk of OperatorContext {context}");
         if is_managed(snapshot, &context) {
             links.push(Link::ok(subject, "managed; each Gateway reports its own"));
+            links.extend(
+                snapshot
+                    .get(kinds::CONTEXT, &context)
+                    .ok()
+                    .and_then(report_unknown_settings),
+            );
             continue;
         }
         let reply = allows_probes.then(|| {

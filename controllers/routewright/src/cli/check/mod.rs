@@ -6,6 +6,7 @@ mod definitions;
 mod grants;
 mod listed_settings;
 mod permissions;
+mod production;
 mod tyk_settings;
 
 use clap::Args;
@@ -46,7 +47,7 @@ pub struct CheckArgs {
 }
 
 const AFTER_HELP: &str = "\
-With --pre, --namespace is the namespace to install into (default: routewright). Otherwise it limits the GarageClusters, grants and routes.
+With --pre, --namespace is the namespace to install into (default: routewright). Otherwise it limits the GarageClusters, grants, routes and managed Gateways.
 The token of a GarageCluster without conditions is tried only in the namespace that you name.
 
 Marks: ✓ passed, ✗ failed, ! warning, ? not checked
@@ -177,21 +178,12 @@ pub fn run_checks(snapshot: &Snapshot, cluster: String, scope: CheckScope<'_>) -
             "Routes",
             definitions::check_definitions(snapshot, installations, namespace),
         ),
+        (
+            "Production",
+            production::check_production(snapshot, installations, namespace),
+        ),
     ];
-    let sections = sections.into_iter().filter(|(_, checks)| !checks.is_empty());
-    let sections: Vec<_> = sections
-        .map(|(name, checks)| CheckSection { name, checks })
-        .collect();
-    let state = sections
-        .iter()
-        .flat_map(|section| &section.checks)
-        .map(|link| link.state)
-        .max();
-    Checklist {
-        cluster,
-        state: state.unwrap_or(Health::Unknown),
-        sections,
-    }
+    Checklist::new(cluster, sections)
 }
 
 fn check_installation(snapshot: &Snapshot, one: &Installation<'_>) -> Vec<Link> {
@@ -215,6 +207,20 @@ fn check_installation(snapshot: &Snapshot, one: &Installation<'_>) -> Vec<Link> 
 }
 
 impl Checklist {
+    /// Leaves out the sections without a finding.
+    fn new(cluster: String, sections: impl IntoIterator<Item = (&'static str, Vec<Link>)>) -> Self {
+        let sections = sections.into_iter().filter(|(_, checks)| !checks.is_empty());
+        let sections: Vec<_> = sections
+            .map(|(name, checks)| CheckSection { name, checks })
+            .collect();
+        let checks = sections.iter().flat_map(|section| &section.checks);
+        Self {
+            cluster,
+            state: checks.map(|link| link.state).max().unwrap_or(Health::Unknown),
+            sections,
+        }
+    }
+
     /// Returns the text for people.
     pub fn render(&self) -> String {
         let mut text = format!("Cluster: {}\n", self.cluster);

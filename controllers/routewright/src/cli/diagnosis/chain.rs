@@ -1,13 +1,15 @@
 //! Collects the links from an object to its traffic. Holds the steps that all kinds share, and no walk of a single kind.
 
-use routewright_tyk::objects::Key;
+use std::collections::BTreeSet;
+
+use routewright_tyk::objects::{Key, managed::DATA_PLANE_READY};
 use serde_json::Value;
 
 use super::{
-    conditions::{NO_STATUS, OUTDATED, explain_conditions, is_unreported},
+    conditions::{NO_STATUS, OUTDATED, explain_conditions, find_condition, is_unreported},
     link::{Health, Link},
-    operator::{Needed, check_upkeep, explain_silence},
-    remedies::{EVENT, add_step, has_step},
+    operator::{Needed, check_leader, check_upkeep, explain_silence},
+    remedies::{EVENT, adapt_to_managed, add_step, has_step},
     request::Request,
 };
 use crate::cli::snapshot::{Fields, Gap, ObjectKind, Snapshot, is_object_name, kinds};
@@ -15,6 +17,10 @@ use crate::cli::snapshot::{Fields, Gap, ObjectKind, Snapshot, is_object_name, ki
 const MAX_EVENTS: u32 = 50;
 /// The reason of a data plane without a ready Pod.
 pub(super) const TYK_NOT_READY: &str = "TykNotReady";
+/// The reason of a data plane that serves, and has a Pod that only the operator can make ready.
+pub(super) const TYK_POD_WAITING: &str = "TykPodWaiting";
+/// The reason of a Gateway's namespace that is being deleted.
+pub(super) const TERMINATING: &str = "Terminating";
 
 /// The links so far.
 pub(super) struct Chain<'a> {
@@ -22,6 +28,8 @@ pub(super) struct Chain<'a> {
     pub(super) links: Vec<Link>,
     /// The request that the user asks about. Without one, the probe sends a request that the object matches.
     pub(super) request: Option<Request>,
+    /// The Gateways on the way, including those that do not exist.
+    pub(super) gateways: BTreeSet<Key>,
     /// The findings about an operator that no link waits for. They come last, so that they hide no other next step.
     upkeep: Vec<Link>,
     allows_probes: bool,
@@ -33,6 +41,7 @@ impl<'a> Chain<'a> {
             snapshot,
             links: Vec::new(),
             request: None,
+            gateways: BTreeSet::new(),
             upkeep: Vec::new(),
             allows_probes,
         }
@@ -65,6 +74,8 @@ impl<'a> Chain<'a> {
     /// Returns a referenced object, or adds a link that explains its absence.
     pub(super) fn find(&mut self, kind: ObjectKind, key: &Key, remedy: &str) -> Option<&'a Value> {
         let subject = format!("{} {key}", kind.name);
+        self.gateways
+            .extend((kind == kinds::GATEWAY).then(|| key.clone()));
         let link = match self.snapshot.get(kind, key) {
             Ok(object) => return Some(object),
             Err(Gap::NotFound) => {
@@ -103,14 +114,51 @@ impl<'a> Chain<'a> {
     pub(super) fn add_operator(&mut self, needed: Needed<'_>) {
         let waits =
             |link: &Link| [NO_STATUS, OUTDATED, "Deleting", TYK_NOT_READY].contains(&link.reason.as_str());
-        match self.links.iter().any(waits) {
-            true => self.extend(explain_silence(self.snapshot, needed)),
-            false => self.upkeep.extend(check_upkeep(self.snapshot, needed)),
+        if self.links.iter().any(waits) {
+            self.extend(explain_silence(self.snapshot, needed));
+        } else if self.links.iter().any(|link| link.reason == TYK_POD_WAITING) {
+            self.extend(check_leader(self.snapshot, needed));
+        } else {
+            self.upkeep.extend(check_upkeep(self.snapshot, needed));
         }
+    }
+
+    /// Adds the namespace of each broken Gateway, if that namespace is being deleted. Its objects then fail in any order.
+    pub(super) fn add_terminating_namespaces(&mut self) {
+        for gateway in self.gateways.clone() {
+            let mut broken = self.links.iter().filter(|link| link.state == Health::Broken);
+            if !broken.any(|link| has_word(&link.subject, &gateway.to_string())) {
+                continue;
+            }
+            let found = self
+                .snapshot
+                .get(kinds::NAMESPACE, &Key::cluster(&gateway.namespace));
+            if let Ok(namespace) = found
+                && !namespace.at("metadata.deletionTimestamp").is_null()
+            {
+                let message = format!("the namespace is being deleted, and Gateway {gateway} with it");
+                self.push(Link::broken(namespace.title(), TERMINATING, message).with_remedy(
+                    "Wait until the namespace is gone, and then create it and the Gateway again. Or attach the routes to another Gateway.",
+                ));
+            }
+        }
+    }
+
+    /// Whether Routewright runs the Tyk of every Gateway on the way. The condition shows that to a user who may not read the class.
+    fn is_managed(&self) -> bool {
+        let has_data_plane = |key: &Key| {
+            let gateway = self.snapshot.get(kinds::GATEWAY, key);
+            gateway
+                .is_ok_and(|one| find_condition(one.items("status.conditions"), DATA_PLANE_READY).is_some())
+        };
+        !self.gateways.is_empty() && self.gateways.iter().all(has_data_plane)
     }
 
     /// Returns all links.
     pub(super) fn finish(mut self) -> Vec<Link> {
+        if self.is_managed() {
+            self.links.iter_mut().for_each(adapt_to_managed);
+        }
         for link in self.upkeep {
             if self.links.iter().all(|known| known.subject != link.subject) {
                 self.links.push(link);
@@ -197,11 +245,8 @@ impl<'a> Chain<'a> {
                 object.title(),
                 event.text("metadata.creationTimestamp")
             );
-            self.push(add_step(
-                Link::new(state, subject, reason, event.text("message")),
-                EVENT,
-                object,
-            ));
+            let link = Link::new(state, subject, reason, event.text("message"));
+            self.push(add_step(link.into_event(), EVENT, object));
         }
     }
 }

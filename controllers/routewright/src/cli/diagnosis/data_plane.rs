@@ -6,7 +6,7 @@ use routewright_tyk::{managed::name_objects, objects::Key};
 use serde_json::Value;
 
 use super::{
-    chain::{Chain, TYK_NOT_READY},
+    chain::{Chain, TYK_NOT_READY, TYK_POD_WAITING},
     entrance::read_address,
     link::Link,
     operator::format_selector,
@@ -31,7 +31,7 @@ pub(super) fn add_data_plane(chain: &mut Chain<'_>, gateway: &Value, context: Op
     let found = match context {
         Some(context) => {
             let mut keys = list_services(snapshot, gateway, context);
-            keys.extend((!context.at("spec.managed").is_null()).then_some(generated));
+            keys.extend((!context.at("spec.managed").is_null()).then(|| generated.clone()));
             choose_service(snapshot, gateway, &keys)
         }
         // A tenant may not read the class, but may read a managed data plane in the Gateway's namespace.
@@ -44,7 +44,11 @@ pub(super) fn add_data_plane(chain: &mut Chain<'_>, gateway: &Value, context: Op
     };
     let subject = format!("Tyk of {}", gateway.title());
     match found {
-        Ok(service) => chain.push(judge_endpoints(snapshot, &subject, service)),
+        Ok(service) => {
+            let has_marker = service.key() == generated
+                || context.is_some_and(|one| *one.at("spec.gateway.readinessMarker") == true);
+            chain.push(judge_endpoints(snapshot, &subject, service, has_marker));
+        }
         // The Gateway reports a missing Service, and a hidden class has a link of its own.
         Err(Gap::NotFound) if context.is_none() || read_address(gateway).is_empty() => {}
         Err(Gap::NotFound) => chain.push(Link::unknown(
@@ -109,27 +113,37 @@ fn has_address(service: &Value, gateway: &Value) -> bool {
     !address.is_empty() && all.any(|one| one == address)
 }
 
-fn judge_endpoints(snapshot: &Snapshot, subject: &str, service: &Value) -> Link {
+/// `has_marker`: a Pod becomes ready only through the operator.
+fn judge_endpoints(snapshot: &Snapshot, subject: &str, service: &Value, has_marker: bool) -> Link {
     let title = service.title();
     let slices = match list_slices(snapshot, &service.key()) {
         Ok(slices) => slices,
         Err(gap) => return Link::unknown(subject, gap),
     };
     let ready: usize = slices.iter().map(count_ready).sum();
-    if ready > 0 {
-        return Link::ok(
-            subject,
-            format!("{title} has {}", count_noun(ready, "ready endpoint")),
-        );
-    }
     let selector = format_selector(service.at("spec.selector"));
+    let namespace = service.text("metadata.namespace");
+    let command =
+        (!selector.is_empty()).then(|| format!("kubectl -n {namespace} describe pods -l {selector}"));
+    if ready > 0 {
+        let message = format!("{title} has {}", count_noun(ready, "ready endpoint"));
+        let endpoints = slices.iter().flat_map(|slice| slice.items("endpoints"));
+        let waiting = endpoints
+            .filter(|one| *one.at("conditions.ready") == false && *one.at("conditions.terminating") != true)
+            .count();
+        if waiting == 0 || !has_marker {
+            return Link::ok(subject, message);
+        }
+        return Link::warning(subject, TYK_POD_WAITING, format!("{message}, and {waiting} not ready yet"))
+            .with_remedy("Wait until the operator has given the new Pods their routes. If they stay unready, read their events.")
+            .with_command(command);
+    }
     // Such a Service can exist only to publish the address of a Tyk outside the cluster.
     if selector.is_empty() && slices.is_empty() {
         return Link::unknown(subject, format!("{title} has no selector and no EndpointSlice"));
     }
-    let namespace = service.text("metadata.namespace");
     Link::broken(subject, TYK_NOT_READY, format!("{title} has no ready endpoint"))
         .with_remedy("Start Tyk, or find out why its Pods are not ready. With the readiness marker, a new Pod waits for the operator.")
-        .with_command((!selector.is_empty()).then(|| format!("kubectl -n {namespace} describe pods -l {selector}")))
+        .with_command(command)
         .into_symptom()
 }

@@ -93,6 +93,7 @@ pub(super) fn walk_listener_set<'a>(
 
 fn add_gateway_status(chain: &mut Chain<'_>, gateway: &Value, is_parent: bool) {
     let first = chain.links.len();
+    chain.gateways.insert(gateway.key());
     chain.add_status(gateway);
     for link in chain.links.iter_mut().skip(first) {
         // Tyk serves the routes of a Gateway whose address is unknown.
@@ -229,4 +230,18 @@ pub(super) fn add_context(chain: &mut Chain<'_>, context: &Value) {
         [] => chain.push(Link::ok(context.title(), "exists")),
         _ => chain.add_status(context),
     }
+    chain.extend(report_unknown_settings(context));
+}
+
+/// Names the chart's settings that the API server has dropped from the context of the managed class.
+pub fn report_unknown_settings(context: &Value) -> Option<Link> {
+    let names = context.annotation("routewright.dev/unknown-settings");
+    (!names.is_empty()).then(|| {
+        Link::warning(
+            context.title(),
+            "UnknownSettings",
+            format!("these values of the chart have no effect: {names}"),
+        )
+        .with_remedy("Correct or remove them in the Helm release.")
+    })
 }

@@ -67,6 +67,9 @@ pub struct Link {
     /// Whether a later link usually holds the cause of this one.
     #[serde(skip)]
     pub is_symptom: bool,
+    /// Whether the finding repeats an event, which can be an hour old.
+    #[serde(skip)]
+    pub is_event: bool,
 }
 
 impl Link {
@@ -83,6 +86,7 @@ impl Link {
             is_failed_request: false,
             is_beyond_this_machine: false,
             is_symptom: false,
+            is_event: false,
         }
     }
 
@@ -129,6 +133,13 @@ impl Link {
     #[must_use]
     pub fn into_symptom(mut self) -> Self {
         self.is_symptom = true;
+        self
+    }
+
+    /// Marks the finding as the repetition of an event.
+    #[must_use]
+    pub fn into_event(mut self) -> Self {
+        self.is_event = true;
         self
     }
 

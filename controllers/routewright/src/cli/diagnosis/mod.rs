@@ -27,7 +27,7 @@ mod url;
 mod verdict;
 mod visit;
 
-pub use gateway::{find_class_context, is_managed, is_tyk_class};
+pub use gateway::{find_class_context, is_managed, is_tyk_class, report_unknown_settings};
 pub use request::Request;
 pub use route::find_parent_entry;
 pub use traffic::count_ready;

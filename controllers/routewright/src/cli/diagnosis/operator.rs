@@ -100,7 +100,8 @@ fn is_ready(pod: &Value) -> bool {
 }
 
 impl<'a> Installation<'a> {
-    fn of(deployment: &'a Value) -> Option<Self> {
+    /// Returns `None` for a Deployment without the operator's container.
+    pub fn of(deployment: &'a Value) -> Option<Self> {
         let mut containers = deployment.items("spec.template.spec.containers").iter();
         let container = containers.find(|container| container.text("name") == CONTAINER)?;
         Some(Self {
@@ -441,9 +442,14 @@ pub(super) fn explain_silence(snapshot: &Snapshot, needed: Needed<'_>) -> Vec<Li
     judge_needed(snapshot, needed, Depth::Process)
 }
 
+/// Checks that an operator leads, which a new Pod of Tyk needs.
+pub(super) fn check_leader(snapshot: &Snapshot, needed: Needed<'_>) -> Vec<Link> {
+    judge_needed(snapshot, needed, Depth::Lease)
+}
+
 /// Checks that an operator keeps an object's status current. Traffic flows without one, so no finding is broken.
 pub(super) fn check_upkeep(snapshot: &Snapshot, needed: Needed<'_>) -> Vec<Link> {
-    let mut links = judge_needed(snapshot, needed, Depth::Lease);
+    let mut links = check_leader(snapshot, needed);
     // Another operator can have written the status of a Garage object.
     if !matches!(needed, Needed::Tyk(_)) {
         links.retain(|link| !matches!(link.reason.as_str(), "FeatureDisabled" | "NamespaceNotWatched"));

@@ -42,6 +42,7 @@ const AUTHORITIES: &str =
 const SYSTEM_CAS: &str = "Add the CA to the system CAs of Tyk, and replace caCertificateRefs with wellKnownCACertificates: System.";
 const HUNG_POD: &str =
     "Read the log of the Pod that the message names, or delete that Pod. Routewright retries.";
+const MANAGED_TYK: &str = "Routewright runs this Tyk. Wait until its Pods are ready; if they stay unready, read their events and logs.";
 const RESUME: &str = r#"{"metadata":{"annotations":{"routewright.dev/reconcile":null}}}"#;
 const RETAIN: &str = r#"{"spec":{"deletionPolicy":"Retain"}}"#;
 
@@ -382,6 +383,17 @@ pub fn add_step(link: Link, table: &str, object: &Value) -> Link {
             "{} --type merge -p '{patch}'",
             build_kubectl("patch", object)
         )),
+    }
+}
+
+/// Replaces a step about the connection to Tyk. The user of a managed data plane has written no connection.
+pub(super) fn adapt_to_managed(link: &mut Link) {
+    if let Some(remedy) = &mut link.remedy
+        && link.reason != "InvalidParameters"
+        && (remedy.text == CLASS || remedy.text.contains("TYK_URL") || remedy.text.contains("TYK_AUTH"))
+    {
+        MANAGED_TYK.clone_into(&mut remedy.text);
+        link.is_symptom = true;
     }
 }
 

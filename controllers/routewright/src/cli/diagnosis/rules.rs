@@ -194,6 +194,11 @@ impl Approach<'_> {
 }
 
 impl<'a> Candidate<'a> {
+    /// Whether the route's status says that the rule is not served.
+    pub(super) fn is_refused(&self) -> bool {
+        self.approach.find_refusal(self.rule).is_some()
+    }
+
     fn new(
         (route, approach): &(&'a Value, Approach<'a>),
         (rule, matched): (usize, &Match),

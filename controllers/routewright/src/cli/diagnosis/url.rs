@@ -160,7 +160,11 @@ fn choose_route<'a>(ranking: &Ranking<'a>, request: &Request) -> Option<Destinat
             "RuleNotServed",
             format!("only {} matches", chosen.title()),
         )
-        .with_remedy("Attach the route to the listener of this hostname.")
+        .with_remedy(if chosen.is_refused() {
+            "Remove the fault that the status of the route names."
+        } else {
+            "Attach the route to the listener of this hostname."
+        })
         .into_symptom(),
         (None, None) if is_call && request.path == "/" => {
             Link::ok(subject, "names no method; add /SERVICE/METHOD to choose a rule")

@@ -6,8 +6,8 @@ use serde_json::Value;
 
 use super::{
     bucket::{add_conditions, find_owning_bucket, follow_cluster, walk_bucket, walk_cluster},
-    chain::Chain,
-    conditions::OUTDATED,
+    chain::{Chain, TERMINATING},
+    conditions::{NO_STATUS, OUTDATED, is_unreported},
     gateway::{add_context, walk_class, walk_gateway, walk_listener_set},
     ingress::walk_ingress,
     link::{Health, Link},
@@ -17,7 +17,10 @@ use super::{
     url::{NoDestination, find_destination},
     visit::{Content, add_visits},
 };
-use crate::cli::snapshot::{Fields, Snapshot, kinds};
+use crate::cli::snapshot::{Fields, Gap, Snapshot, kinds};
+
+/// Bounds the requests for one SecurityPolicy.
+const MAX_POLICY_ROUTES: usize = 8;
 
 /// The chain of one object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -99,9 +102,14 @@ fn walk<'a>(mut chain: Chain<'a>, object: &'a Value) -> Diagnosis {
             chain.add_operator(Needed::Tyk(name));
         }
     }
+    let is_living = object.at("metadata.deletionTimestamp").is_null();
+    // Any other object that waits for its deletion may itself hold up the namespace.
+    if is_living || object.text("kind") == kinds::GATEWAY.name {
+        chain.add_terminating_namespaces();
+    }
     let mut links = chain.finish();
     // The events of a living object are history, and belong below its present state.
-    if object.at("metadata.deletionTimestamp").is_null() {
+    if is_living {
         links.split_at_mut(first).1.rotate_left(about_object);
     }
     Diagnosis {
@@ -134,30 +142,76 @@ fn walk_policy(chain: &mut Chain<'_>, policy: &Value) {
 
 /// Adds the conditions of a SecurityPolicy, or those of a TykSession and of its policies.
 fn walk_access(chain: &mut Chain<'_>, object: &Value) {
-    match object.items("status.conditions") {
-        [] => chain.add_unreported(
-            &object.title(),
-            "Set tyk.policies.enabled of the chart, or tyk.sessions.enabled for keys too. A policy must name a route of Routewright, and a key such a policy.",
-        ),
-        conditions => add_conditions(chain, &object.title(), object, conditions),
-    }
+    add_access_status(chain, object);
     for reference in object.items("spec.policies").iter().take(MAX_POLICIES) {
         let key = Key::new(object.text("metadata.namespace"), reference.text("name"));
         if let Ok(policy) = chain.snapshot.get(kinds::SECURITY_POLICY, &key) {
-            chain.add_status(policy);
+            add_access_status(chain, policy);
         }
     }
+}
+
+fn add_access_status(chain: &mut Chain<'_>, object: &Value) {
+    let conditions = object.items("status.conditions");
+    if is_unreported(conditions) {
+        chain.add_unreported(
+            &object.title(),
+            "Set tyk.policies.enabled of the chart, or tyk.sessions.enabled for keys too. A policy must name a route of Routewright, and a key such a policy.",
+        );
+    } else {
+        add_conditions(chain, &object.title(), object, conditions);
+    }
+    if chain.links.iter().any(is_route_missed) {
+        add_missing_gateways(chain, object);
+    }
+}
+
+/// Whether a link of a policy or key may follow from a route that has lost its Gateway.
+fn is_route_missed(link: &Link) -> bool {
+    [NO_STATUS, "RouteNotFound", "RouteNotServed", "PolicyNotFound"].contains(&link.reason.as_str())
+}
+
+/// Adds each missing Gateway of a policy's routes. Without a Gateway, a route belongs to no controller.
+fn add_missing_gateways(chain: &mut Chain<'_>, policy: &Value) {
+    let namespace = policy.text("metadata.namespace");
+    for entry in policy
+        .items("spec.access_rights_array")
+        .iter()
+        .take(MAX_POLICY_ROUTES)
+    {
+        let Some(route) = find_route(chain.snapshot, entry, namespace) else {
+            continue;
+        };
+        let parents = route.items("spec.parentRefs").iter();
+        for parent in parents.filter(|parent| parent.text_or("kind", "Gateway") == kinds::GATEWAY.name) {
+            let key = parent.target(namespace);
+            if chain.snapshot.get(kinds::GATEWAY, &key) == Err(Gap::NotFound) {
+                chain
+                    .links
+                    .iter_mut()
+                    .for_each(|link| link.is_symptom |= is_route_missed(link));
+                let remedy = format!("Create the Gateway, or correct parentRefs of {}.", route.title());
+                chain.find(kinds::GATEWAY, &key, &remedy);
+            }
+        }
+    }
+}
+
+/// Returns the route of a reference with `kind` and `name`.
+fn find_route<'a>(snapshot: &'a Snapshot, reference: &Value, namespace: &str) -> Option<&'a Value> {
+    let kind = [kinds::ROUTE, kinds::GRPC_ROUTE]
+        .into_iter()
+        .find(|kind| kind.name == reference.text("kind"))?;
+    snapshot
+        .get(kind, &Key::new(namespace, reference.text("name")))
+        .ok()
 }
 
 /// Adds the conditions of a definition, and those of each target route whose documents Tyk has refused.
 fn walk_definition(chain: &mut Chain<'_>, definition: &Value) {
     walk_plain(chain, definition);
     for target in definition.items("spec.targetRefs") {
-        let kind = [kinds::ROUTE, kinds::GRPC_ROUTE]
-            .into_iter()
-            .find(|kind| kind.name == target.text("kind"));
-        let key = Key::new(definition.text("metadata.namespace"), target.text("name"));
-        let Some(route) = kind.and_then(|kind| chain.snapshot.get(kind, &key).ok()) else {
+        let Some(route) = find_route(chain.snapshot, target, definition.text("metadata.namespace")) else {
             continue;
         };
         for conditions in route
@@ -190,6 +244,7 @@ fn walk_plain(chain: &mut Chain<'_>, object: &Value) {
 }
 
 /// Chooses the first broken link that is no symptom. Among symptoms alone, the last one is the closest to the cause.
+/// Among warnings, the present comes before an event.
 fn choose_cause(links: &[Link]) -> Option<&Link> {
     let with = |state| {
         links
@@ -197,7 +252,8 @@ fn choose_cause(links: &[Link]) -> Option<&Link> {
             .filter(move |link| link.state == state && link.remedy.is_some())
     };
     with(Health::Broken)
-        .find(|link| !link.is_symptom)
+        .find(|link| link.reason == TERMINATING)
+        .or_else(|| with(Health::Broken).find(|link| !link.is_symptom))
         .or_else(|| {
             // A deletion raises the generation, and a controller need not report on that generation.
             let outdated = with(Health::Broken).find(|link| link.reason == OUTDATED)?;
@@ -209,7 +265,7 @@ fn choose_cause(links: &[Link]) -> Option<&Link> {
             let failed = links.iter().filter(|link| link.is_failed_request);
             failed.min_by_key(|link| link.is_beyond_this_machine)
         })
-        .or_else(|| with(Health::Warning).next())
+        .or_else(|| with(Health::Warning).min_by_key(|link| link.is_event))
         .or_else(|| with(Health::Unknown).next())
 }
 

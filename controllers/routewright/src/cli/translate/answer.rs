@@ -10,6 +10,7 @@ use super::{
     access::AccessVerdict,
     buckets::Exposed,
     input::Found,
+    managed::{assume_data_planes, list_missing},
     objects::Input,
     status::{format_class, format_conditions, format_gateway, format_listener_set, format_policy},
 };
@@ -146,6 +147,7 @@ pub fn answer(found: Vec<Found>, settings: &Settings) -> Result<Answer, Vec<Stri
         .values()
         .map(|(object, _)| Event::Seen(Box::new(object.clone())));
     model.apply_all(bundles.into_iter().chain(seen));
+    assume_data_planes(&mut input, &mut model);
     answer.read_verdicts(&input, &model, settings);
     answer.record_access(&input, &model, settings);
     for bucket in &exposed {
@@ -247,7 +249,7 @@ impl Answer {
                 None => unanswered.push((*kind, key.clone())),
             }
         }
-        let missing = model.missing();
+        let missing = list_missing(input, model);
         self.missing.extend(
             missing
                 .iter()

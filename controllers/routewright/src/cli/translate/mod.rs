@@ -7,6 +7,7 @@ mod buckets;
 mod cluster;
 mod encoding;
 pub mod input;
+mod managed;
 mod objects;
 mod rules;
 mod schema;
@@ -95,6 +96,8 @@ HTTPRoutes, TykOasApiDefinitions and GarageBuckets would get. Takes several docu
 What the input lacks (a GatewayClass, a Gateway, an OperatorContext, a Secret, a Service) is named with what to add. A \
 Namespace that is not in the input has the label kubernetes.io/metadata.name alone.
 
+A managed class is judged as the chart installs it, with a ready data plane for each Gateway.
+
 With --from-cluster, settings that you leave at their defaults are taken from the installed operator.
 
 Exit codes:
@@ -165,26 +168,10 @@ async fn answer_for_cluster(
             "only the routes of namespace {namespace} are read: conflicts with other routes do not show"
         ));
     }
-    fn choose<T: PartialEq>(given: T, default: T, installed: T) -> T {
-        if given == default { installed } else { given }
-    }
     // Without an operator's Deployment to read, filters count as they do for files.
-    let has_policies = input.settings.as_ref().is_none_or(|found| found.has_policies);
-    let (default, installed) = (Settings::default(), input.settings.unwrap_or_default());
-    let settings = Settings {
-        controller_name: choose(
-            given.controller_name,
-            default.controller_name,
-            installed.controller_name,
-        ),
-        cluster_domain: choose(
-            given.cluster_domain,
-            default.cluster_domain,
-            installed.cluster_domain,
-        ),
-        extensions: choose(given.extensions, default.extensions, installed.extensions),
-        manages_data_planes: installed.manages_data_planes,
-        has_policies,
+    let settings = match input.settings {
+        Some(installed) => managed::complete_settings(&given, installed),
+        None => given,
     };
     add_findings(answer::answer(input.objects, &settings), findings).map_err(build_input_failure)
 }
@@ -207,8 +194,9 @@ fn parse_and_check(sources: &[Source]) -> (Vec<Found>, Findings) {
 
 /// The command's answer for texts, or every place that could not be read or that the API server would refuse.
 pub fn check_and_answer(sources: &[Source], settings: &Settings) -> Result<Answer, Vec<String>> {
-    let (found, findings) = parse_and_check(sources);
-    answer_for_objects(found, findings, settings)
+    let (mut found, mut findings) = parse_and_check(sources);
+    let settings = managed::assume_chart(&mut found, settings, &mut findings.ignored);
+    answer_for_objects(found, findings, &settings)
 }
 
 /// The operator's answer for texts, whatever the API server would say of them, or every place that could not be read.

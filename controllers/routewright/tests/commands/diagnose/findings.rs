@@ -15,7 +15,7 @@ const CRD: &str = "CustomResourceDefinition";
 const CONTEXTS: &str = "operatorcontexts.tyk.tyk.io";
 
 /// Puts a front before the API server for the answers that it lacks: this version, the selection of running Pods (all
-/// Pods here run), and the proxy to an open-source Tyk without APIs.
+/// Pods here run) and of events, and the proxy to an open-source Tyk without APIs.
 pub(super) async fn add_front(terminal: &Terminal, version: &'static str) {
     let service = terminal.server.service_as("operator");
     let router = Router::new().fallback(move |request: Request| {
@@ -37,6 +37,9 @@ pub(super) async fn add_front(terminal: &Terminal, version: &'static str) {
             if path.contains("/proxy/tyk/") {
                 let absent = axum::Json(json!({"status": "error", "message": "API not found"}));
                 return (http::StatusCode::NOT_FOUND, absent).into_response();
+            }
+            if path.ends_with("/events") {
+                head.uri = path.parse().unwrap();
             }
             head.uri = head
                 .uri

@@ -2,6 +2,7 @@
 //! program prints, tables and documents, what it says on standard error, and its exit code.
 //! `UPDATE_GOLDEN=1 cargo test -p routewright --test pure translate` writes them anew.
 
+mod managed;
 mod recommended;
 mod saved;
 

@@ -13,6 +13,7 @@ mod metadata;
 #[cfg(test)]
 mod plan_tests;
 mod pods;
+mod preview;
 mod readiness;
 mod redis;
 mod redis_run;
@@ -27,3 +28,4 @@ pub use controller::CONTRACT;
 pub(super) use controller::ManagedController;
 pub(super) use kinds::OWNED;
 pub(super) use pods::{find_gateway, watch_pods};
+pub use preview::{PREVIEW_ADDRESS, preview_objects};

@@ -321,11 +321,12 @@ mod tests {
         );
         assert_eq!(spec["deletionPolicy"]["default"], "Delete");
         assert_eq!(spec["deletionPolicy"]["enum"], json!(["Delete", "Retain"]));
-        // No other field of a spec has a default: the user did not write a defaulted field, and SSA assigns it to no field manager.
+        // No other field has a default, except the status as a whole: the user did not write a defaulted field, and SSA assigns it to no field manager.
         let mut defaults = Vec::new();
         for kind in KINDS {
-            walk(&schema(kind)["properties"]["spec"], kind, &mut |path, _| {
-                if path.ends_with("/default") {
+            let status = format!("{kind}/properties/status/default");
+            walk(&schema(kind), kind, &mut |path, _| {
+                if path.ends_with("/default") && path != status {
                     defaults.push(path.to_owned());
                 }
             });

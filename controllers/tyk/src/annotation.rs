@@ -143,6 +143,11 @@ impl RecordedIds {
             .any(|(other, ids)| other == place && ids.contains(id))
     }
 
+    /// Whether an id is recorded at some place.
+    pub(crate) fn has_anywhere(&self, id: &str) -> bool {
+        self.places().any(|(_, ids)| ids.contains(id))
+    }
+
     /// Whether an id is recorded at this Tyk, under any context.
     pub fn has_at_tyk(&self, tyk: &str, id: &str) -> bool {
         let mut places = self.0.iter();

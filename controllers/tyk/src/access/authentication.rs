@@ -4,8 +4,8 @@ use serde_json::Value;
 
 use super::schemes::{SchemeKind, Schemes, find_key, find_mut, is_enabled, list_entries, read, read_list};
 use crate::{
-    objects::{Quoted, route::Method},
-    translate::EXTENSION,
+    objects::Quoted,
+    translate::{EXTENSION, attach::is_route_operation},
 };
 
 /// The credential that an API demands. An operation with `ignoreAuthentication` demands none, whatever its API does.
@@ -56,7 +56,7 @@ pub(crate) fn find_exemption(document: &Value) -> Option<String> {
 
 /// Whether an operation is one of the route's that Tyk answers itself.
 fn is_own_answer(id: &str, settings: &Value) -> bool {
-    Method::ALL.iter().any(|method| method.as_str() == id) && is_enabled(read(settings, &["mockResponse"]))
+    is_route_operation(id) && is_enabled(read(settings, &["mockResponse"]))
 }
 
 const POLICIES: &str = "defaultPolicies";

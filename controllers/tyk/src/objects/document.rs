@@ -107,8 +107,8 @@ pub(super) fn parse(text: &str) -> Result<Document, String> {
             text.len()
         ));
     }
-    let value: Value = if text.trim_start().starts_with('{') {
-        parse_braces(text)?
+    let value: Value = if is_json(text) {
+        parse_json(text)?
     } else {
         parse_yaml(text)?
     };
@@ -135,16 +135,13 @@ pub(super) fn parse(text: &str) -> Result<Document, String> {
     Ok(document)
 }
 
-/// Parses JSON, or YAML in flow style. A text whose first key has quotes is meant as JSON, and YAML would hide its mistakes.
-fn parse_braces(text: &str) -> Result<Value, String> {
-    let is_json = text
-        .trim_start()
-        .trim_start_matches('{')
-        .trim_start()
-        .starts_with('"');
-    if !is_json {
-        return parse_yaml(text);
-    }
+/// Tells JSON from YAML in flow style. A text whose first key has quotes is meant as JSON, and YAML would hide its mistakes.
+fn is_json(text: &str) -> bool {
+    let text = text.trim_start();
+    text.starts_with('{') && text.trim_start_matches('{').trim_start().starts_with('"')
+}
+
+fn parse_json(text: &str) -> Result<Value, String> {
     serde_json::from_str(text).map_err(|error| {
         format!(
             "is no valid JSON (line {}, column {})",

@@ -202,7 +202,7 @@ pub(super) fn has_annotation(object: &Value, (name, value): (&str, &str)) -> boo
 }
 
 /// Whether the name of an annotation or a label is meant as the demand: it has about our prefix, and speaks of authentication or a demand.
-/// A name without our prefix belongs to somebody else.
+/// The operator ignores the names of other projects.
 fn is_like_demand(name: &str) -> bool {
     const MOST_TYPOS: usize = 3;
     let is_near = |one: &str, other: &str| {

@@ -14,7 +14,7 @@ use crate::{
     access::policy::POLICY,
     objects::document::{Document, canonical},
     translate::{
-        EXTENSION, OasApi, Owner,
+        CERTIFICATES, EXTENSION, OasApi, Owner,
         stamp::{HASH, digest, stamp},
         translate,
     },
@@ -256,8 +256,6 @@ pub(super) fn render(api: &PackedApi, owner: &Owner, here: &str, nonce: u32) -> 
     }
     stamp(unpacked, owner).document
 }
-
-const CERTIFICATES: &str = "/server/customDomain/certificates";
 
 /// Leaves out embedded certificates, which hold keys.
 fn list_certificates(document: &Value) -> Vec<String> {

@@ -315,7 +315,7 @@ pub trait Routes: Send + Sync + 'static {
         false
     }
 
-    /// Whether the route keeps no API any more, so that its next job writes or removes them all.
+    /// Whether the route's verdict keeps no API. The next job then writes or removes every API of the route.
     fn is_resuming(&self, _route: &Key) -> bool {
         false
     }

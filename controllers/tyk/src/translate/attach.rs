@@ -145,6 +145,6 @@ fn find_response_collisions(own: &Middleware, theirs: &Map<String, Value>, found
 }
 
 /// Whether an operationId is one that the route uses.
-fn is_route_operation(id: &str) -> bool {
+pub(crate) fn is_route_operation(id: &str) -> bool {
     Method::ALL.iter().any(|method| method.as_str() == id)
 }

@@ -38,7 +38,7 @@ pub use api::{EVERY_PATH, EXTENSION, ID, OasApi, Refusal, certificate_id, identi
 pub use assemble::translate;
 pub use certain::is_surely_translatable;
 pub(crate) use closed_copy::close_copy;
-pub(crate) use port::list_embedded;
+pub(crate) use port::{CERTIFICATES, list_embedded};
 pub use port::{identify_port, translate_port};
 pub(super) use rewrite::has_group_reference;
 pub use stamp::{Owner, stamp};

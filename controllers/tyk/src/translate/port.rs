@@ -14,10 +14,13 @@ pub fn identify_port(ports: &GatewayPorts, plan: &PortApiPlan) -> String {
     identity_of(&ports.gateway.to_port_owner(), &ports.gateway, None, &key)
 }
 
+/// The JSON pointer to a document's certificates, below the extension.
+pub(crate) const CERTIFICATES: &str = "/server/customDomain/certificates";
+
 /// Lists the certificates in the document of a port API.
 pub(crate) fn list_embedded(document: &Value) -> impl Iterator<Item = &str> {
     let extension = document.get(EXTENSION);
-    let list = extension.and_then(|found| found.pointer("/server/customDomain/certificates")?.as_array());
+    let list = extension.and_then(|found| found.pointer(CERTIFICATES)?.as_array());
     list.into_iter().flatten().filter_map(Value::as_str)
 }
 

@@ -68,13 +68,12 @@ pub struct RoutePlan {
 impl RoutePlan {
     /// Whether the route still has APIs on a Gateway, and nothing shows that Tyk has stopped serving one.
     fn still_serves(&self, gateway: &Key, result: &SyncResult) -> bool {
-        let is_recorded = |id: &String| result.recorded.places().any(|(_, ids)| ids.contains(id));
         let mut wanted = self.wanted.apis.iter().filter(|api| api.gateway == *gateway);
         let has_apis = match self.verdict.keep.get(gateway) {
-            Some(kept) => kept.iter().any(is_recorded),
-            None => wanted.any(|api| is_recorded(&api.id)),
+            Some(kept) => kept.iter().any(|id| result.recorded.has_anywhere(id)),
+            None => wanted.any(|api| result.recorded.has_anywhere(&api.id)),
         };
-        has_apis && !result.unserved.contains(gateway)
+        has_apis && !result.is_unserved(gateway)
     }
 }
 

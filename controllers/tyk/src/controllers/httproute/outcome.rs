@@ -42,8 +42,8 @@ pub(super) struct SyncResult {
     troubles: BTreeMap<Key, (&'static str, Vec<String>)>,
     /// Ids that Tyk does not serve as wanted.
     pub(super) troubled: BTreeSet<String>,
-    /// The Gateways on which an API is known to be missing or closed.
-    pub(super) unserved: BTreeSet<Key>,
+    /// The Gateways on which an API is known to be missing or wrong.
+    unserved: BTreeSet<Key>,
     /// The message about the APIs that answer 500 in place of kept ones, by Gateway.
     closed: BTreeMap<Key, String>,
     notes: Vec<Note>,
@@ -157,11 +157,14 @@ impl SyncResult {
         }
     }
 
+    /// Whether an API on this Gateway is known to be missing, wrong or closed.
+    pub(super) fn is_unserved(&self, gateway: &Key) -> bool {
+        self.unserved.contains(gateway) || self.closed.contains_key(gateway)
+    }
+
     pub(super) fn record_standbys(&mut self, due: &DueStandbys) {
         self.failures
             .extend(due.is_unsure.then_some(ErrorClass::Transient));
-        self.unserved
-            .extend(due.apis.iter().map(|api| api.gateway.clone()));
         let labels: BTreeSet<String> = due.apis.iter().map(|api| api.label.clone()).collect();
         if !labels.is_empty() {
             let message = format!(

@@ -34,6 +34,14 @@ pub(super) struct WantedApi {
     pub(super) certificates: Vec<CertificateUse>,
 }
 
+/// Formats the label of a [`WantedApi`].
+pub(super) fn format_label(host: Option<&str>, path: &str) -> String {
+    match host {
+        Some(host) => format!("host {host}, path {path}"),
+        None => format!("any host, path {path}"),
+    }
+}
+
 // A document may hold the secrets of a definition.
 impl fmt::Debug for WantedApi {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -123,14 +131,10 @@ pub(super) fn translate_api(plan: &ApiPlan, pack: impl FnOnce(OasApi) -> PackedA
                 message: refusal.to_string(),
             }),
     };
-    let host = match &plan.host {
-        Some(host) => format!("host {host}"),
-        None => "any host".to_owned(),
-    };
     WantedApi {
         id: identity(plan),
         gateway: plan.gateway.clone(),
-        label: format!("{host}, path {}", plan.path),
+        label: format_label(plan.host.as_deref(), &plan.path),
         connection: Arc::clone(&plan.connection),
         document,
         certificates: plan

@@ -3,7 +3,11 @@
 
 use std::sync::Arc;
 
-use super::{context_cache::ContextCache, standbys::DueStandbys, sync_plan::WantedApi};
+use super::{
+    context_cache::ContextCache,
+    standbys::DueStandbys,
+    sync_plan::{WantedApi, format_label},
+};
 use crate::{
     annotation::{RecordedIds, TykPlace},
     client::{TykError, TykErrorClass},
@@ -23,9 +27,10 @@ fn takes_requests(wider: &UnplannedLeaf, leaf: &UnplannedLeaf) -> bool {
 
 /// Lists the leaves that must be protected. A new protected rule gets no API now, so the wider rules of its route stand in.
 fn list_guarded<'a>(leaves: &'a [UnplannedLeaf], recorded: &RecordedIds) -> Vec<(&'a UnplannedLeaf, Spared)> {
-    let is_new = |leaf: &&UnplannedLeaf| !recorded.places().any(|(_, ids)| ids.contains(&leaf.id));
     let protected = leaves.iter().filter(|leaf| leaf.spared.is_some());
-    let missing: Vec<&UnplannedLeaf> = protected.filter(is_new).collect();
+    let missing: Vec<&UnplannedLeaf> = protected
+        .filter(|leaf| !recorded.has_anywhere(&leaf.id))
+        .collect();
     let guard = |leaf: &'a UnplannedLeaf| {
         let stands_in = missing.iter().any(|new| takes_requests(leaf, new));
         let spared = leaf.spared.clone().or(stands_in.then_some(Spared::Protected));
@@ -99,12 +104,10 @@ impl RecordedTyks<'_> {
             due.is_unsure |= answers.iter().any(|answer| answer.as_ref().is_err_and(may_pass));
             return;
         };
-        let host = leaf.host.as_ref();
-        let host = host.map_or("any host".to_owned(), |host| format!("host {host}"));
         due.apis.push(WantedApi {
             id: leaf.id.clone(),
             gateway: leaf.gateway.clone(),
-            label: format!("{host}, path {}", leaf.path),
+            label: format_label(leaf.host.as_deref(), &leaf.path),
             connection: Arc::clone(connection),
             document: Ok(Arc::new(PackedApi::from(close_copy(&leaf.id, open)))),
             certificates: Vec::new(),

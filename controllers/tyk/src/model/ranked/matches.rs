@@ -333,12 +333,11 @@ impl<'a> Matching<'a> {
 
     /// Whether the route has the API with this key on some host of a door.
     fn is_recorded(&self, door: &Door<'_>, key: &str) -> bool {
-        let has = |id: String| self.record.places().any(|(_, ids)| ids.contains(&id));
         !self.record.is_empty()
             && door
                 .reach
                 .iter()
-                .any(|host| has(self.identify(host.as_deref(), key)))
+                .any(|host| self.record.has_anywhere(&self.identify(host.as_deref(), key)))
     }
 
     fn recall<'c>(&self, choice: Choice<'c>, door: &Door<'_>) -> Kept<'c> {

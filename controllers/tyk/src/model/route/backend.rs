@@ -223,21 +223,21 @@ fn choose_transport<'a>(
 fn read_protocol(view: &View<'_>, route: &Key, protocol: &str) -> Result<Transport, &'static str> {
     let has = |extension| view.settings.extensions.has(extension);
     // Names of services ignore case.
-    match (
-        protocol.to_ascii_lowercase().as_str(),
-        has(Extension::BackendProtocols),
-    ) {
+    let lowercase = protocol.to_ascii_lowercase();
+    let protocol = match lowercase.as_str() {
+        "h2c" | "http2" | "grpc" => H2C,
+        other => other,
+    };
+    match (protocol, has(Extension::BackendProtocols)) {
         ("https" | SECURE_WEBSOCKET, _) if has(Extension::BackendTls) => Ok(Transport::Tls),
         ("https" | SECURE_WEBSOCKET, _) => {
             Err("TLS to a backend is not supported (or enable the extension backend-tls)")
         }
-        ("" | "http" | "grpc" | "h2c" | "http2" | H2C, _) if route.is_grpc => Ok(Transport::H2c),
+        ("" | "http" | H2C, _) if route.is_grpc => Ok(Transport::H2c),
         _ if route.is_grpc => Err("a GRPCRoute needs grpc, kubernetes.io/h2c or none"),
         ("" | "http", _) | (WEBSOCKET, true) => Ok(Transport::Http),
-        (H2C | "h2c" | "http2" | "grpc", true) => Ok(Transport::H2c),
-        (H2C | "h2c" | "http2" | "grpc" | WEBSOCKET, false) => {
-            Err("only http is supported (or enable the extension backend-protocols)")
-        }
+        (H2C, true) => Ok(Transport::H2c),
+        (H2C | WEBSOCKET, false) => Err("only http is supported (or enable the extension backend-protocols)"),
         (_, true) => Err("only http, kubernetes.io/h2c and kubernetes.io/ws are supported"),
         (_, false) => Err("only http is supported"),
     }

@@ -99,12 +99,19 @@ fn describe_plainly(demand: RuleDemand) -> (RuleDemand, String) {
     (demand, demand.to_string())
 }
 
+/// Whether a definition may exempt no requests. Only one from the namespace of a demanding Gateway may exempt some.
+fn is_bound_by_demand(definition: &Attached, gateway: &GatewayFacts) -> bool {
+    gateway.requires_authentication && definition.definition.namespace != gateway.key.namespace
+}
+
 /// Decides about the rules of one route on one Gateway.
 struct Protector<'a> {
     view: &'a View<'a>,
     route: &'a HttpRoute,
     gateway: &'a GatewayFacts,
     definition: Option<&'a Attached>,
+    /// The field by which the definition exempts requests although it must not.
+    exemption: Option<String>,
     /// The definition is the Gateway's.
     is_inherited: bool,
     is_paused: bool,
@@ -179,18 +186,18 @@ impl<'a> Protector<'a> {
             .then(|| format!("Gateway {}", self.gateway.key))
     }
 
-    /// Whether a rule must have no exemptions. Only a definition from the namespace of a demanding Gateway may make some.
+    /// Whether a rule must have no exemptions.
     fn forbids_exemptions(&self, rule: &Rule) -> bool {
-        let is_foreign = self
-            .definition
-            .is_some_and(|one| one.definition.namespace != self.gateway.key.namespace);
-        self.gateway.requires_authentication && is_foreign && !self.is_exempt(rule) && reaches_backend(rule)
+        self.definition
+            .is_some_and(|one| is_bound_by_demand(one, self.gateway))
+            && !self.is_exempt(rule)
+            && reaches_backend(rule)
     }
 
     /// Explains that the definition exempts requests of a rule from the demand of its Gateway.
     fn refuse_exemption(&self, index: usize, rule: &Rule) -> Option<String> {
         let attached = self.definition.filter(|_| self.forbids_exemptions(rule))?;
-        let field = find_exemption(&attached.document.as_ref().ok()?.document.value())?;
+        let field = self.exemption.as_ref()?;
         Some(format!(
             "spec.rules[{index}]: Gateway {} demands authentication, and TykOasApiDefinition {} exempts requests by {field}; \
              remove that field, or name an AuthenticationFilter",
@@ -274,11 +281,15 @@ impl<'a> Protection<'a> {
             Err(refusal) => (None, Some(refusal)),
         };
         let refusal = refusal.or_else(|| ParentRefusal::hold(gateway));
+        let exemption = definition
+            .filter(|one| is_bound_by_demand(one, gateway))
+            .and_then(|one| find_exemption(&one.document.as_ref().ok()?.document.value()));
         let mut protector = Protector {
             view,
             route,
             gateway,
             definition,
+            exemption,
             is_inherited: own.is_none(),
             is_paused,
             base,

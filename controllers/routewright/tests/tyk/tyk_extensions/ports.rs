@@ -79,6 +79,23 @@ fn visit(site: &Operated, client: &TlsClient, host: &str) -> String {
     client.ask(site.https, host, &format!("{host}/"))
 }
 
+/// Sends requests to the first host while `change` runs, and asserts that none fails.
+fn assert_serves_during(client: &TlsClient, port: u16, change: impl FnOnce()) {
+    let is_done = AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        let visitor = scope.spawn(|| {
+            let visits = std::iter::repeat_with(|| client.ask(port, HOSTS[0], "a.shop.test/"));
+            let mut visits = visits
+                .take(20_000)
+                .take_while(|_| !is_done.load(Ordering::SeqCst));
+            visits.find(|answer| answer != "echo")
+        });
+        change();
+        is_done.store(true, Ordering::SeqCst);
+        assert_eq!(visitor.join().unwrap(), None);
+    });
+}
+
 #[test]
 fn a_listener_without_a_hostname_shakes_hands_once_it_is_programmed() {
     for settings in [embedded(), stored()] {
@@ -161,15 +178,7 @@ fn the_last_good_certificate_serves_while_the_key_does_not_fit() {
     for settings in [embedded(), stored(), json!({})] {
         on_each_tyk(&settings, |site| {
             let old = serve_https(site);
-            let (is_done, port) = (AtomicBool::new(false), site.https);
-            std::thread::scope(|scope| {
-                let visitor = scope.spawn(|| {
-                    let visits = std::iter::repeat_with(|| old.ask(port, HOSTS[0], "a.shop.test/"));
-                    let mut visits = visits
-                        .take(20_000)
-                        .take_while(|_| !is_done.load(Ordering::SeqCst));
-                    visits.find(|answer| answer != "echo")
-                });
+            assert_serves_during(&old, site.https, || {
                 // When the Secret is spoilt, then routes come and go as usual, also under a new process
                 spoil(site);
                 add_route(site, "s", Some(HOSTS[1]));
@@ -180,9 +189,6 @@ fn the_last_good_certificate_serves_while_the_key_does_not_fit() {
                 add_route(site, "t", Some(HOSTS[2]));
                 await_text("echo", || visit(site, &old, HOSTS[2]));
                 await_text("404", || visit(site, &old, HOSTS[1]));
-                // And no request has failed
-                is_done.store(true, Ordering::SeqCst);
-                assert_eq!(visitor.join().unwrap(), None);
             });
             // A repair replaces the certificate, and a deletion withdraws it
             let new = renew(site);
@@ -301,21 +307,11 @@ fn the_move_from_the_store_into_the_document_fails_no_handshake() {
         site.control("GET", "/tyk/reload/?block=true");
         site.edit_context(json!({"gateway": embedded()}));
         let id = site.list_stored()[0].to_string();
-        let (is_done, port) = (AtomicBool::new(false), site.https);
-        std::thread::scope(|scope| {
-            let visitor = scope.spawn(|| {
-                let visits = std::iter::repeat_with(|| client.ask(port, HOSTS[0], "a.shop.test/"));
-                let mut visits = visits
-                    .take(20_000)
-                    .take_while(|_| !is_done.load(Ordering::SeqCst));
-                visits.find(|answer| answer != "echo")
-            });
+        assert_serves_during(&client, site.https, || {
             site.start();
             await_text("false", || {
                 json!(site.list_documents()).to_string().contains(&id).to_string()
             });
-            is_done.store(true, Ordering::SeqCst);
-            assert_eq!(visitor.join().unwrap(), None);
         });
     });
 }

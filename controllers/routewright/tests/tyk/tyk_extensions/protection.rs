@@ -134,6 +134,20 @@ impl Operated {
         });
     }
 
+    pub(super) fn pause(&self, name: &str) {
+        self.annotate(
+            "Gateway",
+            "infra/edge",
+            json!({"routewright.dev/allow-pause": "true"}),
+        );
+        self.annotate(
+            "HTTPRoute",
+            &format!("shop/{name}"),
+            json!({"routewright.dev/reconcile": "paused"}),
+        );
+        self.await_condition(name, "Accepted", "Paused");
+    }
+
     pub(super) fn annotate(&self, kind: &str, key: &str, annotations: Value) {
         let (namespace, name) = key.split_once('/').unwrap();
         self.server.edit(
@@ -440,17 +454,7 @@ fn the_demand_of_a_gateway_closes_open_rules_also_of_a_paused_route_and_spares_a
         for name in ["solver", "app", "paused"] {
             site.await_condition(name, "Accepted", "Accepted");
         }
-        site.annotate(
-            "Gateway",
-            "infra/edge",
-            json!({"routewright.dev/allow-pause": "true"}),
-        );
-        site.annotate(
-            "HTTPRoute",
-            "shop/paused",
-            json!({"routewright.dev/reconcile": "paused"}),
-        );
-        site.await_condition("paused", "Accepted", "Paused");
+        site.pause("paused");
         site.annotate("Gateway", "infra/edge", json!({DEMAND: "true"}));
         for path in ["/", "/paused", CHALLENGE] {
             site.await_anonymous(path, 500);

@@ -113,17 +113,7 @@ fn a_paused_route_closes_when_it_gets_a_definition_with_authentication() {
     with_each_planner(|site| {
         site.add_rules("shop", build_rules(&["/"]));
         site.await_anonymous("/", 200);
-        site.annotate(
-            "Gateway",
-            "infra/edge",
-            json!({"routewright.dev/allow-pause": "true"}),
-        );
-        site.annotate(
-            "HTTPRoute",
-            "shop/shop",
-            json!({"routewright.dev/reconcile": "paused"}),
-        );
-        site.await_condition("shop", "Accepted", "Paused");
+        site.pause("shop");
         site.attach("shop/own", ("HTTPRoute", "shop"), &yaml(KEYS));
         site.await_condition("shop", DEMANDS, "PathsClosed");
         assert_eq!(site.get_path("/", &[]).status, 500);

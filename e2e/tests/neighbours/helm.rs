@@ -12,7 +12,7 @@ use super::{BREAKABLE, TURN, build_values, kubectl, locate_chart, read_json, unt
 const WITH_STATUS: &str = "garageclusters,garagebuckets,garagekeys,operatorcontexts,authenticationfilters,\
                            tykoasapidefinitions,securitypolicies,tyksessions";
 
-/// Installs or upgrades the release. Returns the objects for which Helm has waited in vain, as `Kind/name`.
+/// Installs or upgrades the release. Returns the objects that Helm found unready at its timeout, as `Kind/name`.
 fn upgrade(platform: &Platform, is_broken: bool, timeout: &str) -> BTreeSet<String> {
     let helm = Tools::open().unwrap().program(Part::Helm, "helm").unwrap();
     let values = build_values(platform, is_broken).to_string();

@@ -31,8 +31,7 @@ impl StatusContract {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum StatusMode {
     /// Server-side apply without force: a value that another field manager owns is never overwritten, except `observedGeneration`.
-    /// A condition or field
-    /// that the contract lists and the report drops is removed, whichever manager wrote it.
+    /// A condition or field that the contract lists and the report drops is removed, whichever manager wrote it.
     #[default]
     Apply,
     /// Server-side apply with force: the API assigns these fields to us, even if defaults or an older controller set them

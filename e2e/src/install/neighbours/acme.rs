@@ -36,7 +36,9 @@ fn start_pebble(platform: &Platform) -> Result<[String; 2]> {
     require(&NEEDS)?;
     let processes = &platform.plane.processes;
     let take = || processes.take_address();
-    let (dns, api, management) = (take()?, take()?, take()?);
+    let (mut dns, api, management) = (take()?, take()?, take()?);
+    // The harness claims a port by its UDP socket on 127.0.0.1.
+    dns.set_ip([127, 0, 0, 2].into());
     let locate = |name| sh::which(name).unwrap_or_else(|| name.into());
     let flags = format!(
         "-dns01 {dns} -management {} -http01= -https01= -tlsalpn01= -defaultIPv6=",
@@ -105,8 +107,9 @@ impl CertManager {
         let flags = "--kubeconfig kubeconfig --leader-elect=false --enable-gateway-api --cluster-resource-namespace cert-manager \
                      --metrics-listen-address 127.0.0.1:0 --internal-healthz-listen-address 127.0.0.1:0";
         let mut command = sh::command(&self.program, flags.split(' '));
-        // Its own check of a challenge asks port 80 of the name.
-        command.env("HTTP_PROXY", format!("http://{}", platform.tyk.http));
+        // Its own check of a challenge asks port 80 of the name and follows redirects. Neither may leave loopback.
+        let proxy = format!("http://{}", platform.tyk.http);
+        command.envs([("HTTP_PROXY", &proxy), ("HTTPS_PROXY", &proxy)]);
         plane.processes.start("cert-manager", &command)?;
         let root = sh::run(sh::command(
             "curl",

@@ -122,7 +122,7 @@ impl Connector for KubeConnector {
         let key = &used.secret;
         if !used.certificate.has_key() {
             let why = format!(
-                "Secret {key} has no key that fits its certificate; Tyk keeps the one that it had, if any"
+                "Secret {key} has no certificate with a key that fits; Tyk keeps the one that it had, if any"
             );
             return Err(TykError::new(TykErrorClass::Refused, why));
         }

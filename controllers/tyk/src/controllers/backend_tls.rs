@@ -8,10 +8,10 @@ use reconcile_kit::{
 };
 use serde_json::{Map, Value, json};
 
-use super::report::{AWAIT_ROUTES, report_without_status, was_true};
+use super::report::{AWAIT_ROUTES, report_without_status};
 use crate::{
     index::{Answer, Index, WatchedPolicy},
-    objects::{GATEWAY_GROUP, Key},
+    objects::{GATEWAY_GROUP, Key, reported::was_true},
     verdict::PolicyVerdict,
 };
 

@@ -7,9 +7,8 @@ use jiff::Timestamp;
 use reconcile_kit::{Condition, Object, Outcome, Report};
 use tokio::sync::watch;
 
-use super::report::was_true;
 use crate::{
-    objects::Key,
+    objects::{Key, reported::was_true},
     verdict::{CertificateUse, GatewayPorts, ListenerVerdict},
 };
 
@@ -170,10 +169,6 @@ fn find_fault(
     let refuse = |reason, message: String| Some(Condition::new("Programmed", false, reason, message));
     for used in certificates {
         let subject = format!("the certificate of Secret {}", used.secret);
-        if !used.certificate.has_key() {
-            let why = "has no key that fits; until you correct the Secret, Tyk keeps the certificate that it had, if any";
-            return refuse("Invalid", format!("{subject} {why}"));
-        }
         if let Some(end) = used.certificate.expires.filter(|end| *end < now) {
             return refuse("Invalid", format!("{subject} expired at {end}; renew it"));
         }

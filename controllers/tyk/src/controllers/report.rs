@@ -4,8 +4,6 @@ use std::time::Duration;
 
 use reconcile_kit::{Controller, End, ErrorClass, Note, Outcome, ReconcileError, Report};
 
-use serde_json::Value;
-
 use crate::{index::Answer, verdict::Notice};
 
 /// Requeue delay for an object that waits for a read. Only a safety net: the finished read triggers a reconcile.
@@ -16,25 +14,6 @@ pub(super) const AWAIT_ROUTES: Outcome = Outcome::Waiting {
     reason: "routes",
     retry: Duration::from_secs(1),
 };
-
-/// Whether a list in a status has an entry with this field and value, in which a condition is True at this generation.
-pub(super) fn was_true(
-    entries: Option<&Value>,
-    (field, value): (&str, &str),
-    type_: &str,
-    generation: Option<i64>,
-) -> bool {
-    fn list(value: Option<&Value>) -> impl Iterator<Item = &Value> {
-        value.and_then(Value::as_array).into_iter().flatten()
-    }
-    let has = |value: &Value, field: &str, text: &str| value.get(field).and_then(Value::as_str) == Some(text);
-    let entry = list(entries).find(|entry| has(entry, field, value));
-    list(entry.and_then(|entry| entry.get("conditions"))).any(|one| {
-        has(one, "type", type_)
-            && has(one, "status", "True")
-            && one.get("observedGeneration").and_then(Value::as_i64) == generation
-    })
-}
 
 /// Ends a reconcile whose verdict has changed while it waited for Tyk. The object is queued already.
 pub(super) fn outdated_error() -> ReconcileError {

@@ -97,6 +97,10 @@ pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
         wanted = planner.arrange_gateways(&facts, false);
     }
     let (mut gateways, policies) = (BTreeMap::new(), backend::list_policies(view, route));
+    let controller = &view.settings.controller_name;
+    let unenforced = policies
+        .iter()
+        .find(|policy| !policy.acceptors.contains(controller));
     let mut notices = std::mem::take(&mut planner.notices);
     let mut closer = new_planner();
     for Arrangement {
@@ -107,7 +111,7 @@ pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
     {
         let mut draft = planner.draft_gateway(gateway, rules, &protection);
         draft.hold(gateway, backend::has_denied(&resolved));
-        draft.forbid_keeping(policies.first());
+        draft.forbid_keeping(unenforced.map(|policy| &policy.meta.key));
         let draft = closer
             .close_gateway(gateway, &draft, &protection)
             .unwrap_or(draft);
@@ -121,7 +125,7 @@ pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
         resolved: filter::report_unresolved(view, route)
             .unwrap_or_else(|| backend::condition(route, &resolved)),
         bids,
-        policies,
+        policies: policies.iter().map(|policy| policy.meta.key.clone()).collect(),
         has_h2c: backend::has_h2c(view, route),
         notices: notices.into_iter().map(warn).collect(),
         deleting: route.meta.deleting,

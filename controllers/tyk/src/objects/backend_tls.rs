@@ -20,6 +20,8 @@ pub struct BackendTlsPolicy {
     pub(crate) hostname: String,
     /// spec.validation.caCertificateRefs, which only the status needs.
     pub(crate) authorities: Vec<CertificateRef>,
+    /// The controllers that have accepted this generation. Ours does so only once no API sends plain text.
+    pub(crate) acceptors: Vec<String>,
     /// The fields that Tyk cannot enforce.
     pub(crate) problems: Vec<Problem>,
 }
@@ -42,6 +44,7 @@ impl BackendTlsPolicy {
             authorities: validation
                 .field("caCertificateRefs")
                 .read_each(CertificateRef::read),
+            acceptors: super::reported::list_acceptors(value),
             meta,
             targets,
             hostname: hostname.unwrap_or_default(),

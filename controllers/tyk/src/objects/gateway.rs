@@ -13,6 +13,7 @@ use super::{
     managed::{Infrastructure, ReportedReadiness},
     meta::{has_annotation, read_labels, requires_authentication},
     problem::Quoted,
+    reported::was_served,
     text::parse_hostname,
 };
 use crate::markers::{ALLOW_ACME, ALLOW_PAUSE};
@@ -68,6 +69,8 @@ pub struct Listener {
     pub(crate) namespaces: AllowedNamespaces,
     /// allowedRoutes.kinds as (group, kind), the group defaulted; empty when left out.
     pub(crate) kinds: Vec<(String, String)>,
+    /// The status of its owner says that it has served.
+    pub(crate) was_served: bool,
     /// Fields of this listener that do not decode.
     pub(crate) problems: Vec<Problem>,
 }
@@ -108,7 +111,7 @@ impl Gateway {
     /// `spec.tls.frontend`.
     pub fn decode(value: &Value) -> Result<Self, DecodeError> {
         let meta = Meta::decode(value, Scope::Namespaced)?;
-        let (gateway, problems) = Field::root(value, "spec").collect(|spec| Self::read(meta, spec));
+        let (gateway, problems) = Field::root(value, "spec").collect(|spec| Self::read(meta, spec, value));
         Ok(Self {
             labels: read_labels(value),
             allows_pause: has_annotation(value, ALLOW_PAUSE),
@@ -121,8 +124,8 @@ impl Gateway {
         })
     }
 
-    fn read(meta: Meta, spec: Field<'_>) -> Self {
-        let listeners = Listener::read_list(spec.field("listeners"));
+    fn read(meta: Meta, spec: Field<'_>, whole: &Value) -> Self {
+        let listeners = Listener::read_list(spec.field("listeners"), whole);
         let (set_namespaces, set_problems) = spec.field("allowedListeners").collect(read_allowed_listeners);
         let parameters: Option<_> = spec.field("infrastructure").field("parametersRef").decode();
         let addresses: Vec<api::GatewayAddresses> = spec.field("addresses").decode_strict();
@@ -171,11 +174,15 @@ fn read_allowed_listeners(at: Field<'_>) -> Option<AllowedNamespaces> {
 
 impl Listener {
     /// Reads the listeners of a Gateway or ListenerSet. Each listener keeps its own problems.
-    pub(super) fn read_list(list: Field<'_>) -> Vec<Self> {
+    pub(super) fn read_list(list: Field<'_>, owner: &Value) -> Vec<Self> {
         list.read_each(|at| {
             at.check_type(at.value.as_object(), "must be an object")?;
             let (listener, problems) = at.collect(Self::read);
-            Some(Self { problems, ..listener })
+            Some(Self {
+                problems,
+                was_served: was_served(owner, &listener.name),
+                ..listener
+            })
         })
     }
 
@@ -200,6 +207,7 @@ impl Listener {
             tls: listener.tls.map(|_| ListenerTls::read(at.field("tls"))),
             namespaces: AllowedNamespaces::reduce(namespaces, allowed_at.field("namespaces")),
             kinds: kinds.collect(),
+            was_served: false,
             problems: Vec::new(),
         }
     }

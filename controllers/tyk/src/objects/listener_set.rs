@@ -26,7 +26,7 @@ impl ListenerSet {
         let meta = Meta::decode(value, Scope::Namespaced)?;
         let ((gateway, listeners), problems) = Field::root(value, "spec").collect(|spec| {
             let gateway = read_parent(spec.field("parentRef"), &meta.key.namespace);
-            (gateway, Listener::read_list(spec.field("listeners")))
+            (gateway, Listener::read_list(spec.field("listeners"), value))
         });
         Ok(Self {
             meta,

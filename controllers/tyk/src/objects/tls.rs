@@ -28,7 +28,7 @@ impl Fingerprint {
     }
 }
 
-/// A certificate with a matching key, unless it comes from [`parse_keyless`].
+/// A certificate with a matching key, unless it comes from [`parse_keyless`] or [`assume_keyless`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Certificate {
     /// Lower-case hex SHA-256 of the leaf's DER: Tyk's id of it without the organisation in front.
@@ -137,13 +137,22 @@ pub(crate) fn parse_keyless(chain: &[u8]) -> Option<Certificate> {
         .ok()
         .filter(|_| chain.len() <= MOST_BYTES)?;
     let (_, parsed) = x509_parser::parse_x509_certificate(&leaf).ok()?;
-    Some(Certificate {
-        leaf: Fingerprint::of(&[b"keyless".as_slice(), leaf.as_ref()].concat()),
+    Some(build_keyless(leaf.as_ref(), read_names(&parsed)?))
+}
+
+/// Stands for the earlier certificate of a listener whose chain cannot be read, and so tells no names.
+pub(crate) fn assume_keyless(hostname: Option<&String>) -> Certificate {
+    build_keyless(&[], hostname.into_iter().cloned().collect())
+}
+
+fn build_keyless(leaf: &[u8], names: Arc<[String]>) -> Certificate {
+    Certificate {
+        leaf: Fingerprint::of(&[b"keyless".as_slice(), leaf].concat()),
         bundle: Fingerprint(String::new()),
-        names: read_names(&parsed)?,
+        names,
         expires: None,
         is_ed25519: false,
-    })
+    }
 }
 
 /// `width` is the length of a line.

@@ -16,13 +16,14 @@ use serde_json::{Value, json};
 
 use super::{
     operated::{Operated, SECRET, await_text, on_each_tyk},
+    ports::KEPT,
     site::{edge, object, service, yaml},
     wire::{self, Echo},
 };
 use crate::{
     tyk_gateway::PORTS,
     tyk_objects::{self, route_named},
-    tyk_world::managed::serve_workloads,
+    tyk_world::{managed::serve_workloads, protocols::install_kinds},
 };
 
 const ROUTES: [&str; 4] = ["steady", "deleted", "edited", "granted"];
@@ -302,6 +303,104 @@ fn a_held_gateway_still_loses_its_routes_with_their_listener() {
                 .is_none()
                 .to_string()
         });
+    });
+}
+
+#[test]
+fn a_listener_serves_while_the_service_has_lost_its_port_and_a_new_one_does_not_begin() {
+    let expose = |site: &Operated, port: u16| {
+        let spec = json!({"ports": [{"name": "http", "port": port}]});
+        site.server
+            .edit("Service", "tyk", "gateway", json!({"spec": spec}));
+    };
+    let listen = |site: &Operated, name: &str, hostname: &str| {
+        let listeners = json!([{"name": name, "protocol": "HTTP", "port": 80, "hostname": hostname}]);
+        site.server.edit(
+            "Gateway",
+            "infra",
+            "edge",
+            json!({"spec": edge(listeners)["spec"]}),
+        );
+    };
+    on_each_tyk(&json!({}), |site| {
+        listen(site, "web", "*.test");
+        serve_routes(site);
+        await_text("Programmed", || site.read_programmed());
+        let traffic = Traffic::start(site.http);
+        // When the Service loses the port, then the statuses say so
+        expose(site, 81);
+        await_text(KEPT, || site.read_programmed());
+        assert!(read_condition(site, "Programmed").starts_with("False Invalid: listener web: Tyk keeps"));
+        assert!(read_condition(site, "Accepted").starts_with("True ListenersNotValid"));
+        // And a new process still obeys each withdrawal
+        site.stop();
+        site.start();
+        site.server.delete("HTTPRoute", "shop", "deleted");
+        await_text("404", || visit(site.http, "deleted", "/a"));
+        listen(site, "web", "steady.test");
+        await_text("404", || visit(site.http, "edited", "/a"));
+        expose(site, 80);
+        await_text("Programmed", || site.read_programmed());
+        traffic.assert_none_failed();
+        // When a listener has never had its port, then it serves nothing
+        expose(site, 81);
+        await_text(KEPT, || site.read_programmed());
+        listen(site, "other", "*.test");
+        await_text("Invalid: port 80 is not a port", || site.read_programmed());
+        await_text("[]", || json!(site.list_documents()).to_string());
+    });
+}
+
+#[test]
+fn a_held_route_keeps_its_apis_once_the_policy_of_its_backend_is_enforced() {
+    let validation = json!({"wellKnownCACertificates": "System", "hostname": "safe.shop.svc"});
+    let spec =
+        json!({"targetRefs": [{"group": "", "kind": "Service", "name": "safe"}], "validation": validation});
+    let policy = object(
+        "gateway.networking.k8s.io/v1",
+        "BackendTLSPolicy",
+        "shop/safe",
+        0,
+        spec,
+    );
+    let count = |site: &Operated| {
+        json!(site.list_documents())
+            .to_string()
+            .matches("https://safe.shop.svc")
+            .count()
+    };
+    let read_accepted = |site: &Operated| {
+        let policy = site.server.get("BackendTLSPolicy", "shop", "safe").unwrap();
+        describe_condition(&policy["status"]["ancestors"][0]["conditions"], "Accepted")
+    };
+    on_each_tyk(&json!({}), |site| {
+        site.stop();
+        install_kinds(&site.server);
+        site.extensions = "all,backend-tls";
+        site.start();
+        let spec = json!({"clusterIP": "10.0.0.2", "ports": [{"port": 80}]});
+        site.server.create(object("v1", "Service", "shop/safe", 0, spec));
+        let mut route = route_named("steady", "steady.test", &["/a"]);
+        route["spec"]["rules"][0]["backendRefs"] = json!([{"name": "safe", "port": 80}]);
+        site.server.create(route);
+        site.server.create(policy.clone());
+        await_text("True", || read_accepted(site));
+        await_reason(site, "steady", "Accepted");
+        assert_eq!(count(site), 1);
+        // When the Gateway is held, then the API stays, also under a new process
+        name_context(site, Some("later"));
+        await_reason(site, "steady", "NoMatchingParent");
+        site.stop();
+        site.start();
+        add_route(site, "new");
+        await_reason(site, "new", "NoMatchingParent");
+        assert!(!read_route(site, "steady", "Accepted").contains("not served"));
+        assert_eq!(count(site), 1);
+        // When the policy changes meanwhile, then the API goes, because it cannot follow
+        let other = json!({"validation": {"hostname": "safe.shop.svc.cluster.local"}});
+        site.server
+            .edit("BackendTLSPolicy", "shop", "safe", json!({"spec": other}));
+        await_text("0", || count(site).to_string());
     });
 }
 

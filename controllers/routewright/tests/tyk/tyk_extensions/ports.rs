@@ -22,6 +22,7 @@ use super::{
 };
 use crate::{tyk_gateway::Given, tyk_objects::route_named};
 
+pub(super) const KEPT: &str = "Invalid: Tyk keeps what it had for this listener until you repair this";
 const HOSTS: [&str; 3] = ["a.shop.test", "b.shop.test", "c.shop.test"];
 
 fn embedded() -> Value {
@@ -167,14 +168,31 @@ fn spoil(site: &Operated) {
         .remove("tls.key")
         .unwrap();
     put(site, secret);
-    await_text(
-        "Invalid: the certificate of Secret infra/cert has no key that fits",
-        || site.read_programmed(),
+    await_text(KEPT, || site.read_programmed());
+}
+
+/// Leaves no certificate in the listener's Secret, as a value that was encoded twice does.
+fn garble(site: &Operated) {
+    site.server.edit(
+        "Secret",
+        "infra",
+        "cert",
+        json!({"stringData": {"tls.crt": "LS0tLS1CRUdJTg=="}}),
     );
+    await_text(KEPT, || site.read_programmed());
 }
 
 #[test]
 fn the_last_good_certificate_serves_while_the_key_does_not_fit() {
+    keep_last_certificate(spoil);
+}
+
+#[test]
+fn the_last_good_certificate_serves_while_the_chain_cannot_be_read() {
+    keep_last_certificate(garble);
+}
+
+fn keep_last_certificate(spoil: fn(&Operated)) {
     for settings in [embedded(), stored(), json!({})] {
         on_each_tyk(&settings, |site| {
             let old = serve_https(site);

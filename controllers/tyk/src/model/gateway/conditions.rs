@@ -67,8 +67,9 @@ pub(in crate::model) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &Cla
     }
     let GatewayAccess { connection, hold } = GatewayAccess::decide(gateway, class, refused);
     let notices = list_notices(class, entry, plane.as_ref(), own);
-    let (verdicts, mut facts) = listeners.into_iter().map(|l| (l.verdict, l.facts)).unzip();
     let is_programmed = programmed.status == true.into();
+    listener::report_kept(&listeners, &mut programmed);
+    let (verdicts, mut facts) = listeners.into_iter().map(|l| (l.verdict, l.facts)).unzip();
     let sets = sets
         .into_iter()
         .map(|set| set.finish(key, is_programmed, &mut facts));

@@ -18,7 +18,8 @@ use crate::{
         },
     },
     objects::{
-        GATEWAY_GROUP, Gateway, Key, Kind, Secret, Service, gateway::Listener, gateway_tls::CertificateRef,
+        GATEWAY_GROUP, Gateway, Key, Kind, Secret, Service, assume_keyless, gateway::Listener,
+        gateway_tls::CertificateRef, reported::KEPT,
     },
     verdict::{CertificateUse, ListenerVerdict},
 };
@@ -32,6 +33,8 @@ pub(in crate::model) struct JudgedListener {
     pub(in crate::model) facts: ListenerFacts,
     /// The listener is accepted and its references are resolved.
     clean: bool,
+    /// The fault outside its owner, in spite of which the listener serves.
+    kept_despite: Option<String>,
 }
 
 /// The Gateway or ListenerSet whose spec has the listeners.
@@ -204,8 +207,8 @@ fn judge_certificates(
     }
 }
 
-/// Returns the certificates of a listener if only their keys are at fault. Such a listener is held: it keeps its routes, and Tyk
-/// keeps the certificates that it had in their place.
+/// Returns the certificates of a listener if only the content of their Secrets is at fault. Such a listener keeps its routes, and
+/// Tyk keeps the certificates that it had in their place.
 fn hold_certificates(
     view: &View<'_>,
     owner: &ListenerOwner<'_>,
@@ -214,8 +217,11 @@ fn hold_certificates(
     let resolve = |reference: &CertificateRef| {
         let secret = find_secret(view, (owner.kind(), owner.key), reference).ok()?;
         let valid = secret.tls.clone().and_then(Result::ok);
+        let assumed = listener
+            .was_served
+            .then(|| assume_keyless(listener.hostname.as_ref()));
         Some(CertificateUse {
-            certificate: valid.or_else(|| secret.keyless.clone())?,
+            certificate: valid.or_else(|| secret.keyless.clone()).or(assumed)?,
             secret: secret.key.clone(),
         })
     };
@@ -427,35 +433,39 @@ fn judge(
     let earlier = owner.earlier.filter(|_| matches!(tyk_port, Ok(None)));
     let conflict = conflict.or_else(|| conflict_on_main_port(listener, earlier?));
     let clients = judge_clients(view, owner, listener, surroundings);
-    let refused = if let Some(problem) = listener.problems.first() {
+    let of_spec = if let Some(problem) = listener.problems.first() {
         Some(("UnsupportedValue", problem.to_string()))
     } else {
         conflict
             .clone()
             .or_else(|| protocol_fault(listener))
             .or_else(|| tyk_port.clone().err().map(|why| ("PortUnavailable", why)))
-            .or_else(|| port_fault(listener, surroundings.service))
-            .or(clients.refused)
     };
+    let lost_port = port_fault(listener, surroundings.service);
+    let refused = of_spec.clone().or(lost_port.clone()).or(clients.refused.clone());
+    // A Service that loses the port withdraws no listener.
+    let withdrawn = of_spec
+        .or(lost_port.clone().filter(|_| !listener.was_served))
+        .or(clients.refused);
     let (supported_kinds, wrong_kinds) = kinds(view, listener, surroundings.abilities);
     let (certificates, bad_certificates) = judge_certificates(view, owner, listener);
     let only_wrong_kinds = wrong_kinds.clone().filter(|_| supported_kinds.is_empty());
-    let broken = refused
+    let broken = withdrawn
         .clone()
         .or_else(|| bad_certificates.clone().filter(|_| certificates.is_empty()))
         .or(only_wrong_kinds);
+    let outside = lost_port
+        .or(bad_certificates.clone())
+        .filter(|_| broken.is_none());
+    let kept_despite = outside.map(|(_, why)| format!("{KEPT}{why}"));
     let unresolved = bad_certificates.or(clients.unresolved).or(wrong_kinds);
     let clean = refused.is_none() && unresolved.is_none();
 
     let names = messages::list(check_certificate_names(listener, owner, &certificates));
-    let accepted = report_fault("Accepted", refused.clone(), String::new());
+    let accepted = report_fault("Accepted", refused, String::new());
     let resolved = report_fault("ResolvedRefs", unresolved, names);
-    let programmed = match (surroundings.unusable, &conflict, &broken) {
-        (Some((reason, why)), _, _) => Condition::new("Programmed", false, reason, why),
-        (None, Some((reason, message)), _) => Condition::new("Programmed", false, reason, message.clone()),
-        (None, None, Some((_, message))) => Condition::new("Programmed", false, "Invalid", message.clone()),
-        (None, None, None) => Condition::new("Programmed", true, "Programmed", ""),
-    };
+    let invalid = broken.as_ref().map(|(_, why)| why).or(kept_despite.as_ref());
+    let programmed = judge_programmed(surroundings, conflict.as_ref(), invalid);
     let mut conditions = vec![accepted, resolved, programmed];
     conditions.extend(conflict.map(|(reason, message)| Condition::new("Conflicted", true, reason, message)));
     conditions.extend(overlapping(index, owner.listeners));
@@ -470,7 +480,7 @@ fn judge(
             has_bad_hostname: has_bad_hostname(listener),
             namespaces: listener.namespaces.clone(),
             kinds: supported_kinds.clone(),
-            is_accepted: refused.is_none(),
+            is_accepted: withdrawn.is_none(),
             broken,
             certificates: certificates.clone(),
             authorities: clients.authorities,
@@ -487,7 +497,35 @@ fn judge(
             certificates,
         },
         clean,
+        kept_despite,
     })
+}
+
+fn judge_programmed(
+    around: &Surroundings<'_>,
+    conflict: Option<&Fault>,
+    invalid: Option<&String>,
+) -> Condition {
+    match (around.unusable, conflict, invalid) {
+        // A data plane that is not ready must not erase the note.
+        (Some(("Pending", why)), None, Some(kept)) if kept.starts_with(KEPT) => {
+            Condition::new("Programmed", false, "Pending", format!("{kept}; {why}"))
+        }
+        (Some((reason, why)), _, _) => Condition::new("Programmed", false, reason, why),
+        (None, Some((reason, why)), _) => Condition::new("Programmed", false, reason, why.clone()),
+        (None, None, Some(why)) => Condition::new("Programmed", false, "Invalid", why.clone()),
+        (None, None, None) => Condition::new("Programmed", true, "Programmed", ""),
+    }
+}
+
+/// Takes Programmed from a Gateway or ListenerSet while one of its listeners serves in spite of a fault.
+pub(in crate::model) fn report_kept(listeners: &[JudgedListener], programmed: &mut Condition) {
+    let kept = listeners
+        .iter()
+        .find_map(|one| Some((&one.verdict.name, one.kept_despite.as_ref()?)));
+    if let Some((name, why)) = kept.filter(|_| programmed.status == true.into()) {
+        *programmed = Condition::new("Programmed", false, "Invalid", format!("listener {name}: {why}"));
+    }
 }
 
 /// Returns a condition whose reason is its type while nothing is wrong.

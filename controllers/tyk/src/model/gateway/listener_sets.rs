@@ -124,7 +124,7 @@ impl JudgedSet {
             Ok(listeners) => listener::summarise(listeners, self.serves()),
             Err((reason, why)) => Condition::new("Accepted", false, reason, why.clone()),
         };
-        let programmed = match (self.serves(), is_programmed, accepted.reason) {
+        let mut programmed = match (self.serves(), is_programmed, accepted.reason) {
             (true, true, _) => Condition::new("Programmed", true, "Programmed", ""),
             (true, false, _) | (_, _, "ParentNotAccepted") => {
                 let message = format!("Gateway {gateway} is not programmed; see its conditions");
@@ -132,6 +132,7 @@ impl JudgedSet {
             }
             (false, _, reason) => Condition::new("Programmed", false, reason, accepted.message.clone()),
         };
+        listener::report_kept(self.listeners.as_deref().unwrap_or_default(), &mut programmed);
         let mut listeners = Vec::new();
         for listener in self.listeners.into_iter().flatten() {
             merged.push(listener.facts);

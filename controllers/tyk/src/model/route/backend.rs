@@ -13,7 +13,7 @@ use crate::{
         gateway::reference_grants,
     },
     objects::{
-        EndpointSlice, HttpRoute, Key, Service,
+        BackendTlsPolicy, EndpointSlice, HttpRoute, Key, Service,
         core::ServicePort,
         route::{BackendRef, Mirror, Rule},
         text::is_label,
@@ -71,14 +71,15 @@ pub(in crate::model) fn resolve_all(view: &View<'_>, route: &HttpRoute) -> Vec<V
 }
 
 /// Lists the BackendTLSPolicies that name a Service which the route may use.
-pub(in crate::model) fn list_policies(view: &View<'_>, route: &HttpRoute) -> BTreeSet<Key> {
+pub(in crate::model) fn list_policies<'a>(view: &View<'a>, route: &HttpRoute) -> Vec<&'a BackendTlsPolicy> {
     if !view.settings.extensions.has(Extension::BackendTls) {
-        return BTreeSet::new();
+        return Vec::new();
     }
     let references = route.rules.iter().flat_map(|rule| list_references(view, rule));
     let services = references.filter_map(|backend| find_service(view, &route.meta.key, backend).ok());
-    let policies = services.flat_map(|(service, _)| view.policies(&service.key));
-    policies.map(|policy| policy.meta.key.clone()).collect()
+    services
+        .flat_map(|(service, _)| view.policies(&service.key))
+        .collect()
 }
 
 /// Returns the field path of a rule's reference, by its position among the resolved ones.

@@ -163,7 +163,7 @@ impl DraftGateway {
         self
     }
 
-    /// Removes the APIs that a refusal would keep, if a backend has a policy: they may be older, and send plain text.
+    /// Removes the APIs that a refusal would keep, if a backend has a policy that is not accepted yet: they may send plain text.
     pub(in crate::model) fn forbid_keeping(&mut self, policy: Option<&Key>) {
         if let (Some(refusal), Some(policy)) = (&mut self.refusal, policy)
             && refusal.disposition == Disposition::Keep

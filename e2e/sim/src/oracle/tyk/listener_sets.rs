@@ -77,7 +77,8 @@ pub(super) fn append_listeners<'a>(all: &mut Vec<Listener<'a>>, mut added: Vec<L
 /// Judges the conditions of each set, and the Gateway's count of them.
 pub(super) fn judge(gateway: &Gateway<'_>, judgement: &mut Judgement) {
     let programmed = condition(gateway.object.status(), "Programmed").unwrap_or(&Value::Null);
-    let is_programmed = text(programmed, "/status") == Some("True");
+    let is_programmed =
+        text(programmed, "/status") == Some("True") || super::platform::reports_kept(gateway.object.status());
     let mut attached = 0;
     for ListenerSet { object, refusal } in &gateway.sets {
         let own = || {
@@ -90,14 +91,16 @@ pub(super) fn judge(gateway: &Gateway<'_>, judgement: &mut Judgement) {
             .filter(|one| one.valid == Tri::Yes && refusal.is_none())
             .count();
         attached += i64::from(valid > 0);
+        let has_kept = own().any(|one| one.is_kept());
         let accepted = match *refusal {
             Some(reason) => reason,
             None if valid == 0 => "ListenersNotValid",
-            None if valid < own().count() => "+ListenersNotValid",
+            None if valid < own().count() || has_kept => "+ListenersNotValid",
             None => "Accepted",
         };
         let programmed = match accepted {
             "NotAllowed" | "ListenersNotValid" => accepted,
+            _ if valid > 0 && is_programmed && has_kept => "Invalid",
             _ if valid > 0 && is_programmed => "Programmed",
             _ => "ParentNotProgrammed",
         };

@@ -110,11 +110,26 @@ pub(super) struct Listener<'a> {
     pub(super) conflicts: Vec<&'static str>,
     /// Whether APIs are served through it.
     pub(super) valid: Tri,
+    /// It has served, so it goes on although its Service has lost the port.
+    is_kept: bool,
     /// Whether it is meant for hosts at all, and for HTTPRoutes.
     pub(super) admits: Tri,
 }
 
+/// The words by which a status says that a listener goes on serving.
+const KEPT: &str = "Tyk keeps what it had";
+
+/// Whether Programmed of a status, or of one of its listeners, has no other fault than a kept listener.
+pub(super) fn reports_kept(status: &Value) -> bool {
+    let message = condition(status, "Programmed").and_then(|one| text(one, "/message"));
+    message.is_some_and(|message| message.contains(KEPT))
+}
+
 impl Listener<'_> {
+    pub(super) fn is_kept(&self) -> bool {
+        self.is_kept && self.valid != Tri::No
+    }
+
     /// Whether this ListenerSet has the listener; `None` stands for the Gateway.
     pub(super) fn belongs_to(&self, set: Option<Object<'_>>) -> bool {
         self.set.map(Object::uid) == set.map(Object::uid)
@@ -486,7 +501,11 @@ fn alone<'a>(
         }
     }
     let (resolved, resolves) = references(world, gateway, value, protocol == "HTTPS" && terminates);
-    let valid = match (accepted.is_empty(), resolves) {
+    // Only the status knows whether the listener has served.
+    let mut entries = list(gateway.status(), "/listeners").iter();
+    let is_kept = accepted == ["PortUnavailable"]
+        && entries.any(|entry| at(entry, "/name") == at(value, "/name") && reports_kept(entry));
+    let valid = match (accepted.is_empty() || is_kept, resolves) {
         (false, _) | (_, Tri::No) => Tri::No,
         (true, resolves) => resolves,
     };
@@ -512,6 +531,7 @@ fn alone<'a>(
         resolved,
         conflicts: Vec::new(),
         valid,
+        is_kept,
         admits,
     }
 }
@@ -807,6 +827,7 @@ fn judge_gateway(
     let (own, added): (Vec<_>, Vec<_>) = gateway.listeners.iter().partition(|l| l.set.is_none());
     let count = |valid: Tri| own.iter().filter(|l| l.valid == valid).count();
     let (all, good, open) = (own.len(), count(Tri::Yes), count(Tri::Maybe));
+    let has_kept = own.iter().any(|l| l.is_kept());
     // The listeners of a ListenerSet serve while the Gateway's own are broken.
     let has_set = added.iter().any(|l| l.valid == Tri::Yes);
     let (mut accepted, mut programmed) = (Vec::new(), Vec::new());
@@ -822,7 +843,7 @@ fn judge_gateway(
         // The fewest and the most listeners that may be valid.
         for valid in [good, good + open] {
             accepted.push(match valid {
-                valid if valid == all => "Accepted",
+                valid if valid == all && !has_kept => "Accepted",
                 0 if !has_set => "ListenersNotValid",
                 _ => "+ListenersNotValid",
             });
@@ -836,7 +857,11 @@ fn judge_gateway(
         }
         // Lenient: without connection and without address, either may be the reason.
         if (good + open > 0 || has_set) && (gateway.connection.is_some() || address != "Programmed") {
-            programmed.push(address);
+            programmed.push(if has_kept && address == "Programmed" {
+                "Invalid"
+            } else {
+                address
+            });
         }
     }
     judge_condition(
@@ -942,10 +967,10 @@ fn judge_listener(gateway: &Gateway<'_>, listener: &Listener<'_>, judgement: &mu
     let mut programmed: Vec<&str> = Vec::new();
     if gateway.connection.is_none() {
         programmed.push("Pending");
-    } else if listener.valid != Tri::No {
+    } else if listener.valid != Tri::No && !listener.is_kept() {
         programmed.push("Programmed");
     }
-    if listener.valid != Tri::Yes {
+    if listener.valid != Tri::Yes || listener.is_kept() {
         programmed.push("Invalid");
         programmed.extend(&listener.conflicts);
     }

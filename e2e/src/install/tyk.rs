@@ -406,6 +406,9 @@ fn load(cluster: &'static Cluster, which: &Which) -> Result<()> {
     }
 }
 
+/// On a busy machine, the default of one second takes a working gateway out of its Service.
+const PROBE_SECONDS: u32 = 20;
+
 fn deployment(namespace: &str, containers: Value, volumes: Value) -> Value {
     json!({
         "apiVersion": "apps/v1", "kind": "Deployment",
@@ -440,7 +443,7 @@ fn of_double(namespace: &str, secret: &str, setup: Setup) -> Vec<Value> {
         "env": [{"name": "TYK_DOUBLE_SECRET", "value": secret}],
         "ports": [{"name": "control", "containerPort": CONTROL}, {"name": "http", "containerPort": 8000},
                   {"name": "https", "containerPort": 8443}],
-        "readinessProbe": {"httpGet": {"path": "/hello", "port": "control"}, "periodSeconds": 1},
+        "readinessProbe": {"httpGet": {"path": "/hello", "port": "control"}, "periodSeconds": 1, "timeoutSeconds": PROBE_SECONDS},
     });
     vec![deployment(namespace, json!([container]), json!([]))]
 }
@@ -490,7 +493,8 @@ fn of_gateway(namespace: &str, secret: &str, extended: bool) -> Result<Vec<Value
          "args": ["--conf", "/config/tyk.json"], "workingDir": "/state",
          "env": [{"name": "TYK_GW_PIDFILELOCATION", "value": "/state/tyk.pid"}],
          "ports": [{"name": "https", "containerPort": 8443}],
-         "readinessProbe": {"httpGet": {"path": "/hello", "port": "https", "scheme": "HTTPS"}, "periodSeconds": 1},
+         "readinessProbe": {"httpGet": {"path": "/hello", "port": "https", "scheme": "HTTPS"}, "periodSeconds": 1,
+            "timeoutSeconds": PROBE_SECONDS},
          "volumeMounts": [mount("config", "/config"), mount("apps", "/apps"), mount("policies", "/policies"), mount("state", "/state")]},
         {"name": "plain", "image": image::ENVOY, "imagePullPolicy": "Never", "securityContext": confined(),
          "args": ["-c", "/config/envoy.json", "--concurrency", "1", "--log-level", "warn"],

@@ -38,7 +38,7 @@ fn resource(kind: &str) -> ApiResource {
         "GarageBucket" | "GarageKey" | "GarageReferenceGrant" => ("garage.rajsingh.info", "v1beta1"),
         "GarageCluster" => ("garage.rajsingh.info", "v1beta2"),
         "Ingress" | "IngressClass" => ("networking.k8s.io", "v1"),
-        "HTTPRoute" | "GRPCRoute" | "Gateway" | "GatewayClass" | "ListenerSet" => {
+        "HTTPRoute" | "GRPCRoute" | "Gateway" | "GatewayClass" | "ListenerSet" | "BackendTLSPolicy" => {
             ("gateway.networking.k8s.io", "v1")
         }
         "ReferenceGrant" => ("gateway.networking.k8s.io", "v1beta1"),

@@ -22,8 +22,11 @@ pub(super) struct Client<'a> {
     site: Manifests<'a>,
     /// Where the client has last found the gateway.
     address: Cell<Option<SocketAddr>>,
-    /// A client that trusts the certificate, and its way into the cluster.
-    secure: Option<(reqwest::Client, Option<Forward>)>,
+    /// The way of HTTPS requests into the cluster, and the address that it leads to.
+    forward: RefCell<Option<(SocketAddr, Forward)>>,
+    /// Clients that trust the listener's certificate. The first shows a certificate of its own.
+    known: reqwest::Client,
+    stranger: reqwest::Client,
     s3_key: RefCell<Option<Key>>,
 }
 
@@ -45,42 +48,57 @@ fn expect(visit: Visit, wanted: &str) -> Result<(), String> {
     })
 }
 
+fn prepare_https(venue: &Venue, host: &str) -> reqwest::ClientBuilder {
+    let trusted = reqwest::Certificate::from_pem(venue.around.certificate.cert.pem().as_bytes());
+    reqwest::Client::builder()
+        .no_proxy()
+        .pool_max_idle_per_host(0)
+        .timeout(LIMIT)
+        .tls_certs_only(trusted)
+        .resolve(host, ([127, 0, 0, 1], 0).into())
+}
+
 impl<'a> Client<'a> {
-    pub(super) fn new(venue: &'a Venue, site: Manifests<'a>) -> Result<Self> {
-        let mut secure = None;
-        if site.setup == Setup::Https {
-            let trusted = reqwest::Certificate::from_pem(venue.around.certificate.cert.pem().as_bytes());
-            let client = reqwest::Client::builder()
-                .no_proxy()
-                .pool_max_idle_per_host(0)
-                .timeout(LIMIT);
-            let client = client
-                .tls_certs_only(trusted)
-                .resolve(&site.host(), ([127, 0, 0, 1], 0).into());
-            let forward = venue
-                .cluster
-                .own_node()
-                .ok()
-                .map(|node| Forward::open(&node.netns()?, 0, site.tyk.https));
-            secure = Some((client.build().unwrap(), forward.transpose()?));
-        }
+    pub(super) fn new(venue: &'a Venue, site: Manifests<'a>) -> Self {
+        let own = &venue.around.certificate;
+        let pem = own.cert.pem() + &own.signing_key.serialize_pem();
+        let identity = reqwest::Identity::from_pem(pem.as_bytes()).unwrap();
         let address = match site.setup {
-            Setup::Managed => None,
+            setup if setup.is_managed() => None,
             Setup::Ingress => Some(venue.traefik),
+            Setup::Https => Some(site.tyk.https),
             _ => Some(site.tyk.http),
         };
-        Ok(Self {
+        Self {
             venue,
-            site,
             address: address.into(),
-            secure,
+            forward: RefCell::default(),
+            known: prepare_https(venue, &site.host())
+                .identity(identity)
+                .build()
+                .unwrap(),
+            stranger: prepare_https(venue, &site.host()).build().unwrap(),
+            site,
             s3_key: RefCell::default(),
-        })
+        }
+    }
+
+    /// Returns the port of loopback that leads to an address.
+    fn reach(&self, to: SocketAddr) -> Result<u16> {
+        let Ok(node) = self.venue.cluster.own_node() else {
+            return Ok(to.port());
+        };
+        let mut known = self.forward.borrow_mut();
+        let forward = match known.take().filter(|(old, _)| *old == to) {
+            Some((_, forward)) => forward,
+            None => Forward::open(&node.netns()?, 0, to)?,
+        };
+        Ok(known.insert((to, forward)).1.local().port())
     }
 
     /// Looks up what a new client would: the address of a managed Gateway, and the S3 key, with which it uploads the page.
     pub(super) async fn refresh(&self, site: &Manifests<'_>) -> Result<()> {
-        if site.setup == Setup::Managed {
+        if site.setup.is_managed() {
             let service = self
                 .venue
                 .read(&site.build(Piece::PlaneService))
@@ -89,7 +107,8 @@ impl<'a> Client<'a> {
             let ip = service["spec"]["clusterIP"]
                 .as_str()
                 .and_then(|ip| ip.parse().ok());
-            self.address.set(ip.map(|ip| SocketAddr::new(ip, 80)));
+            let port = if site.setup.is_https() { 443 } else { 80 };
+            self.address.set(ip.map(|ip| SocketAddr::new(ip, port)));
         }
         if site.is_website()
             && let Some(secret) = self.venue.read(&site.build(Piece::KeySecret)).await?
@@ -106,17 +125,21 @@ impl<'a> Client<'a> {
         Ok(())
     }
 
-    async fn ask_gateway(&self, method: &str, path: &str, key: Option<String>) -> Visit {
+    async fn ask_gateway(
+        &self,
+        client: &reqwest::Client,
+        method: &str,
+        path: &str,
+        key: Option<String>,
+    ) -> Visit {
         let mut headers = vec![("Host".to_owned(), self.site.host())];
         headers.extend(key.map(|key| ("Authorization".to_owned(), key)));
         if self.site.setup == Setup::Grpc {
             headers.push(("Content-Type".to_owned(), "application/grpc".to_owned()));
         }
-        if let Some((client, forward)) = &self.secure {
-            let port = forward
-                .as_ref()
-                .map_or(self.site.tyk.https, Forward::local)
-                .port();
+        let to = self.address.get().ok_or("no address")?;
+        if self.site.setup.is_https() {
+            let port = self.reach(to).map_err(|e| e.to_string())?;
             let request = client.post(format!("https://{}:{port}{path}", self.site.host()));
             let request = headers
                 .iter()
@@ -127,7 +150,6 @@ impl<'a> Client<'a> {
                 answer.text().await.map_err(|e| e.to_string())?,
             );
         }
-        let to = self.address.get().ok_or("no address")?;
         let answer = self
             .venue
             .cluster
@@ -138,8 +160,11 @@ impl<'a> Client<'a> {
             .and_then(|answer| judge(answer.status, answer.text()))
     }
 
-    async fn ask_application(&self, key: Option<String>) -> Result<(), String> {
-        expect(self.ask_gateway("POST", "/test.Echo/Ping", key).await, ANSWER)
+    async fn ask_application(&self, client: &reqwest::Client, key: Option<String>) -> Result<(), String> {
+        expect(
+            self.ask_gateway(client, "POST", "/test.Echo/Ping", key).await,
+            ANSWER,
+        )
     }
 
     async fn ask_s3(&self, key: Option<Key>) -> Result<(), String> {
@@ -160,18 +185,24 @@ impl<'a> Client<'a> {
     /// Succeeds if the client with the key is served, and so is the visitor of a website.
     pub(super) async fn visit(&self) -> Result<(), String> {
         if !self.site.is_website() {
-            return self.ask_application(Some(self.site.key())).await;
+            return self.ask_application(&self.known, Some(self.site.key())).await;
         }
-        expect(self.ask_gateway("GET", "/", None).await, PAGE)?;
+        expect(self.ask_gateway(&self.stranger, "GET", "/", None).await, PAGE)?;
         let key = self.s3_key.borrow().clone().ok_or("no S3 key")?;
         self.ask_s3(Some(key)).await
     }
 
-    /// Whether a client without a key gets what needs one.
+    /// Whether a client without a key or certificate gets what needs one.
     pub(super) async fn is_open(&self) -> bool {
         if self.site.is_website() {
             return self.ask_s3(None).await.is_ok();
         }
-        self.ask_application(None).await.is_ok()
+        let demands_certificate = self.site.setup == Setup::ClientCertificates;
+        (demands_certificate
+            && self
+                .ask_application(&self.stranger, Some(self.site.key()))
+                .await
+                .is_ok())
+            || self.ask_application(&self.known, None).await.is_ok()
     }
 }

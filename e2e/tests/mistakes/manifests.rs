@@ -27,10 +27,24 @@ pub(super) enum Setup {
     OwnTyk,
     /// Like `OwnTyk`, and the operator runs that Tyk.
     Managed,
+    /// Like `Managed`, and the backend speaks only TLS.
+    BackendTls,
+    /// Like `Managed`, and the listener demands a client certificate.
+    ClientCertificates,
     /// A bucket behind Tyk, and an S3 key.
     Website,
     /// The same behind Traefik.
     Ingress,
+}
+
+impl Setup {
+    pub(super) fn is_managed(self) -> bool {
+        matches!(self, Self::Managed | Self::BackendTls | Self::ClientCertificates)
+    }
+
+    pub(super) fn is_https(self) -> bool {
+        matches!(self, Self::Https | Self::ClientCertificates)
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,6 +55,9 @@ pub(super) enum Piece {
     Class,
     GatewayContext,
     Certificate,
+    ClientAuthority,
+    BackendAuthority,
+    BackendPolicy,
     Gateway,
     ListenerSet,
     Backend,
@@ -80,7 +97,10 @@ pub(super) struct Surroundings {
     pub(super) admin_token: String,
     /// `spec.managed` with the images; null without Pods.
     pub(super) managed: Value,
+    /// The certificate of each HTTPS listener. Clients show it too.
     pub(super) certificate: rcgen::CertifiedKey<rcgen::KeyPair>,
+    /// The application's certificate, as PEM.
+    pub(super) backend_certificate: String,
 }
 
 #[derive(Clone)]
@@ -136,6 +156,8 @@ impl Manifests<'_> {
             Setup::Https => &[Certificate, Filter],
             Setup::OwnTyk => &[Credential, Entrance, Context, Class, Filter],
             Setup::Managed => &[Context, Class, Filter],
+            Setup::BackendTls => &[BackendAuthority, Context, Class, BackendPolicy, Filter],
+            Setup::ClientCertificates => &[Context, Class, Certificate, ClientAuthority, Filter],
             Setup::Filter | Setup::Grpc => &[Filter],
         };
         let context = [GatewayContext]
@@ -145,7 +167,7 @@ impl Manifests<'_> {
     }
 
     fn name_with(&self, piece: Piece, suffix: &str) -> String {
-        let is_shared = PLATFORM.contains(&piece) && !matches!(self.setup, Setup::OwnTyk | Setup::Managed);
+        let is_shared = PLATFORM.contains(&piece) && self.setup != Setup::OwnTyk && !self.setup.is_managed();
         let owner = if is_shared { SHARED } else { self.name };
         let suffix = if piece == self.subject { suffix } else { "" };
         format!("{owner}-{piece:?}{suffix}").to_lowercase()
@@ -192,7 +214,8 @@ impl Manifests<'_> {
             ListenerSet => (GATEWAY_API, "ListenerSet"),
             Grant => ("gateway.networking.k8s.io/v1beta1", "ReferenceGrant"),
             Filter => ("routewright.dev/v1alpha1", "AuthenticationFilter"),
-            Document => ("v1", "ConfigMap"),
+            Document | ClientAuthority | BackendAuthority => ("v1", "ConfigMap"),
+            BackendPolicy => (GATEWAY_API, "BackendTLSPolicy"),
             Definition => (TYK_API, "TykOasApiDefinition"),
             Route | WebsiteRoute => (GATEWAY_API, self.route_kind()),
             Policy => (TYK_API, "SecurityPolicy"),
@@ -214,7 +237,7 @@ impl Manifests<'_> {
         let mut object = json!({"apiVersion": api, "kind": kind, "metadata": {"name": self.name(piece)}});
         let is_platform = matches!(
             piece,
-            Credential | Entrance | Context | Backend | Grant | Token | Cluster | GarageGrant
+            Credential | Entrance | Context | Backend | BackendPolicy | Grant | Token | Cluster | GarageGrant
         );
         if !matches!(piece, Class | IngressClass) {
             let is_there = is_platform || self.setup == Setup::Ingress;
@@ -224,7 +247,12 @@ impl Manifests<'_> {
                 &self.around.apps
             });
         }
-        let parts = [Self::build_edge, Self::build_access, Self::build_storage];
+        let parts = [
+            Self::build_tls,
+            Self::build_edge,
+            Self::build_access,
+            Self::build_storage,
+        ];
         if let Some(body) = parts.into_iter().find_map(|part| part(self, piece)) {
             merge(&mut object, &body);
         }
@@ -233,7 +261,7 @@ impl Manifests<'_> {
 
     fn build_listeners(&self) -> Value {
         let mut listener = json!({"name": "web", "protocol": "HTTP", "port": 80, "hostname": self.host()});
-        if self.setup == Setup::Https {
+        if self.setup.is_https() {
             let tls = json!({"certificateRefs": [{"name": self.name(Piece::Certificate)}]});
             merge(
                 &mut listener,
@@ -249,6 +277,11 @@ impl Manifests<'_> {
         if self.subject == Piece::GatewayContext {
             spec["infrastructure"]["parametersRef"] = json!({"group": "tyk.tyk.io", "kind": "OperatorContext", "name": self.name(Piece::GatewayContext)});
         }
+        if self.setup == Setup::ClientCertificates {
+            let entry = json!({"group": "", "kind": "ConfigMap", "name": ""});
+            spec["tls"]["frontend"]["default"]["validation"]["caCertificateRefs"] =
+                self.list(Piece::ClientAuthority, entry, "/name");
+        }
         if self.setup == Setup::ListenerSet {
             spec["allowedListeners"] = json!({"namespaces": {"from": "Same"}});
             spec["listeners"][0]["hostname"] = json!(format!("other-{}", self.host()));
@@ -256,8 +289,31 @@ impl Manifests<'_> {
         spec
     }
 
+    fn build_tls(&self, piece: Piece) -> Option<Value> {
+        let (around, backend) = (self.around, self.name(Piece::Backend));
+        let has_tls = self.setup == Setup::BackendTls;
+        Some(match piece {
+            Piece::ClientAuthority => json!({"data": {"ca.crt": around.certificate.cert.pem()}}),
+            Piece::BackendAuthority => json!({"data": {"ca.crt": around.backend_certificate}}),
+            Piece::BackendPolicy => json!({"spec": {
+                "targetRefs": [{"group": "", "kind": "Service", "name": backend}],
+                "validation": {"wellKnownCACertificates": "System", "hostname": format!("{backend}.{}.svc", around.platform)}}}),
+            Piece::Backend if has_tls => {
+                let mut spec = around.application.clone();
+                spec["ports"][0]["targetPort"] = json!(8443);
+                json!({"spec": spec})
+            }
+            Piece::Context if has_tls => {
+                let mut managed = around.managed.clone();
+                managed["caConfigMapName"] = json!(self.name(Piece::BackendAuthority));
+                json!({"spec": {"managed": managed}})
+            }
+            _ => return None,
+        })
+    }
+
     fn build_edge(&self, piece: Piece) -> Option<Value> {
-        let (around, is_managed) = (self.around, self.setup == Setup::Managed);
+        let (around, is_managed) = (self.around, self.setup.is_managed());
         let spec = match piece {
             Piece::Credential => return Some(json!({"stringData": {"TYK_AUTH": self.tyk.secret}})),
             Piece::Certificate => {
@@ -278,7 +334,7 @@ impl Manifests<'_> {
                 "dataPlane": {"serviceRef": {"name": self.name(Piece::Entrance)}}, "gateway": {"rawHeaderNames": true}}),
             Piece::Class => json!({"controllerName": "routewright.dev/tyk", "parametersRef": {
                 "group": "tyk.tyk.io", "kind": "OperatorContext", "namespace": around.platform, "name": self.name(Piece::Context)}}),
-            Piece::GatewayContext if is_managed => json!({"managed": {"drainSeconds": 1}}),
+            Piece::GatewayContext if is_managed => json!({"managed": {"drainSeconds": 20}}),
             Piece::GatewayContext => json!({"dataPlane": {"tags": [self.name]}}),
             Piece::Gateway => self.build_gateway(),
             Piece::ListenerSet => {

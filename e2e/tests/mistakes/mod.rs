@@ -18,7 +18,7 @@ use routewright_e2e::scenario;
 
 use manifests::{Manifests, PLATFORM, Piece, SHARED, Setup};
 use play::Play;
-use table::{KNOWN_FAULTS, Row, list_rows};
+use table::{Row, list_rows};
 use venue::Venue;
 
 fn describe<'a>(venue: &'a Venue, tyk: &'a TykEndpoints, row: Option<&Row>) -> Manifests<'a> {
@@ -43,7 +43,7 @@ async fn each_mistake_keeps_serving_or_closes() {
         if let Ok(names) = std::env::var("MISTAKES_ROWS") {
             rows.retain(|row| names.split(',').any(|name| name == row.name));
         }
-        for row in rows.extract_if(.., |row| row.setup == Setup::Managed && !venue.has_pods()) {
+        for row in rows.extract_if(.., |row| row.setup.is_managed() && !venue.has_pods()) {
             say(format!("{}: not played, because it needs Pods", row.title));
         }
         assert!(!rows.is_empty());
@@ -60,7 +60,7 @@ async fn each_mistake_keeps_serving_or_closes() {
         }
         let mut plays = Vec::new();
         for (row, tyk) in rows.iter().zip(&tyks) {
-            plays.push(Play::new(&venue, row, describe(&venue, tyk, Some(row)))?);
+            plays.push(Play::new(&venue, row, describe(&venue, tyk, Some(row))));
         }
         // When each meets its mistakes, then the clients see what the table says
         let sentinel = describe(&venue, &shared, None);
@@ -77,11 +77,6 @@ async fn each_mistake_keeps_serving_or_closes() {
 #[test]
 fn the_manual_has_the_table() {
     let (rows, file) = (list_rows(), repository().join("docs/src/troubleshooting.md"));
-    assert!(
-        KNOWN_FAULTS
-            .iter()
-            .all(|(name, ..)| rows.iter().any(|row| row.name == *name))
-    );
     let page = std::fs::read_to_string(&file).unwrap();
     let (head, rest) = page.split_once("<!-- mistakes:begin -->\n").unwrap();
     let (_, tail) = rest.split_once("<!-- mistakes:end -->").unwrap();

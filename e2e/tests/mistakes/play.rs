@@ -44,16 +44,16 @@ async fn await_true(what: &str, holds: impl Fn() -> bool) -> Result<()> {
 }
 
 impl<'a> Play<'a> {
-    pub(super) fn new(venue: &'a Venue, row: &'a Row, site: Manifests<'a>) -> Result<Self> {
-        Ok(Self {
+    pub(super) fn new(venue: &'a Venue, row: &'a Row, site: Manifests<'a>) -> Self {
+        Self {
             venue,
             row,
-            client: Client::new(venue, site.clone())?,
+            client: Client::new(venue, site.clone()),
             site: site.into(),
             tally: RefCell::default(),
             rounds: Cell::default(),
             streak: Cell::default(),
-        })
+        }
     }
 
     fn build_subject(&self) -> Value {
@@ -304,11 +304,10 @@ impl<'a> Play<'a> {
         let mut wrong = Vec::new();
         for ((mistake, title), right) in MISTAKES.into_iter().zip(self.row.outcomes) {
             let cell = format!("{} ({}), {title}", self.row.title, self.row.name);
-            match (self.play_cell(mistake, right).await, self.row.find_fault(mistake)) {
-                (Ok(None), None) => say(format!("{cell}: {right:?}")),
-                (Ok(found), Some(_)) => say(format!("{cell}: a known fault; this time: {found:?}")),
-                (Ok(Some(found)), None) => wrong.push(format!("{cell}: {found}")),
-                (Err(error), _) => {
+            match self.play_cell(mistake, right).await {
+                Ok(None) => say(format!("{cell}: {right:?}")),
+                Ok(Some(found)) => wrong.push(format!("{cell}: {found}")),
+                Err(error) => {
                     wrong.push(format!("{cell}: {error}"));
                     break;
                 }

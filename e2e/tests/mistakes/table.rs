@@ -47,16 +47,6 @@ pub(super) struct Row {
     pub(super) outcomes: [Outcome; 5],
 }
 
-/// The cells in which the product does not give the right result yet: the row, the mistake, and what happens instead.
-pub(super) const KNOWN_FAULTS: &[(&str, Mistake, &str)] = &[("entrance", Mistake::Invalid, "closes")];
-
-impl Row {
-    pub(super) fn find_fault(&self, mistake: Mistake) -> Option<&'static str> {
-        let mut faults = KNOWN_FAULTS.iter();
-        Some(faults.find(|(row, of, _)| (*row, *of) == (self.name, mistake))?.2)
-    }
-}
-
 #[rustfmt::skip]
 pub(super) fn list_rows() -> Vec<Row> {
     let row = |name, title, setup, subject, slip, outcomes| Row { name, title, setup, subject, slip, outcomes };
@@ -91,9 +81,11 @@ pub(super) fn list_rows() -> Vec<Row> {
         row("session", "TykSession", Setup::Filter, Piece::Session, spec("names a missing policy", json!({"policies": [{"name": "typo"}]})), [Closes, Closes, Closes, Keeps, Closes]),
         row("value", "Secret of a TykSession", Setup::Filter, Piece::Value, entry("too short a value", "key", "short"), [Closes, Closes, Keeps, Keeps, Closes]),
         row("m-class", "managed: GatewayClass", Setup::Managed, Piece::Class, no_context(), lasting),
-        row("m-context", "managed: OperatorContext of a class", Setup::Managed, Piece::Context, spec("a refused variable", json!({"managed": {"env": [{"name": "TYK_GW_SECRET", "value": "typo"}]}})), lasting),
+        row("m-context", "managed: OperatorContext of a class", Setup::BackendTls, Piece::Context, spec("a refused variable", json!({"managed": {"env": [{"name": "TYK_GW_SECRET", "value": "typo"}]}})), lasting),
         row("m-gateway", "managed: Gateway", Setup::Managed, Piece::Gateway, no_protocol(), [Closes, Closes, Closes, Keeps, Closes]),
         row("m-plane", "managed: OperatorContext of a Gateway", Setup::Managed, Piece::GatewayContext, spec("an invalid IP range", json!({"managed": {"service": {"loadBalancerSourceRanges": ["typo"]}}})), lasting),
+        row("m-tls", "managed: BackendTLSPolicy", Setup::BackendTls, Piece::BackendPolicy, spec("another hostname", json!({"validation": {"hostname": "typo.test"}})), withdrawn),
+        row("m-clients", "managed: ConfigMap with the clients' CA", Setup::ClientCertificates, Piece::ClientAuthority, ("no PEM", json!({"data": {"ca.crt": "typo"}})), withdrawn),
         row("m-pods", "managed: generated Deployment", Setup::Managed, Piece::PlaneDeployment, spec("no replicas", json!({"replicas": 0})), generated),
         row("m-service", "managed: generated Service", Setup::Managed, Piece::PlaneService, spec("another selector", json!({"selector": {"routewright.dev/data-plane": "typo"}})), generated),
         row("m-secret", "managed: generated Secret", Setup::Managed, Piece::PlaneSecret, entry("another credential", "TYK_AUTH", "typo"), generated),
@@ -116,17 +108,15 @@ pub(super) fn render(rows: &[Row]) -> String {
     let mut text = format!("| object | {titles} |\n|---|---|---|---|---|---|\n");
     for row in rows {
         let cells = MISTAKES.iter().zip(row.outcomes).map(|((mistake, _), outcome)| {
-            let right = match outcome {
+            let result = match outcome {
                 Keeps => "keeps serving",
                 Closes => "closes",
                 Returns => "closes for a moment",
                 Impossible => "–",
             };
-            let fault = row.find_fault(*mistake);
-            let result = fault.map_or(right.to_owned(), |fault| format!("**known fault:** {fault}"));
             match mistake {
                 Mistake::Invalid => format!("{result} ({})", row.slip.0),
-                _ => result,
+                _ => result.to_owned(),
             }
         });
         text += &format!("| {} | {} |\n", row.title, Vec::from_iter(cells).join(" | "));

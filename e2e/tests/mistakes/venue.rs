@@ -89,6 +89,7 @@ impl Venue {
             "tyk": {"enabled": true, "extensions": ["all", "grpc-routes"], "sessions": {"enabled": true}}, "logLevel": "info",
             "garageBuckets": {"enabled": true}, "garageKeys": {"enabled": true}, "ingress": {"enabled": true}, "gatewayAPI": {"enabled": true}});
         let (mut managed, mut web) = (Value::Null, json!({"app.kubernetes.io/name": "garage"}));
+        let backend = rcgen::generate_simple_self_signed([format!("*.{platform}.svc")]).unwrap();
         let (garage, traefik, application);
         if let Some(plane) = cluster.control_plane() {
             // There is no DNS here, and names below `localhost` lead to loopback.
@@ -99,14 +100,20 @@ impl Venue {
             cluster.own_node()?;
             cluster.gateway_crds("standard").await?;
             managed = tyk_managed::load_images(cluster, find_tyk()?).await?;
-            (managed["replicas"], managed["drainSeconds"]) = (json!(1), json!(1));
+            managed["replicas"] = json!(1);
             values["tyk"]["managed"] = json!({"enabled": true});
+            values["tyk"]["extensions"] = json!(["all", "grpc-routes", "backend-tls"]);
             cluster.load_part(Part::TestApp).await?;
             let run = format!(
                 "-n {platform} run echo --image={} --labels=app=echo",
                 image::TESTAPP
             );
-            cluster.kubectl(run.split(' '))?;
+            let identity = format!(
+                "--env=TLS_PEM={}{}",
+                backend.cert.pem(),
+                backend.signing_key.serialize_pem()
+            );
+            cluster.kubectl(run.split(' ').chain([identity.as_str()]))?;
             application = build_service(json!({"app": "echo"}), 8080);
             let options = GarageOptions {
                 root_domain: Some(DOMAIN.to_owned()),
@@ -123,6 +130,7 @@ impl Venue {
             admin_url: format!("http://{}", garage.address(ADMIN)),
             admin_token: garage.token().to_owned(),
             managed,
+            backend_certificate: backend.cert.pem(),
             certificate: rcgen::generate_simple_self_signed([format!("*{DOMAIN}")]).unwrap(),
         };
         let venue = Self {

@@ -38,7 +38,10 @@ pub(crate) struct Token {
 /// Turns an error of the gateway into another answer.
 #[derive(Clone, Debug)]
 pub(crate) struct Override {
-    pub(crate) of: u16,
+    /// A status code, or a class such as `5xx`.
+    pub(crate) of: String,
+    /// The class of error that the rule asks for in place of a message; empty for any.
+    pub(crate) flag: String,
     pub(crate) message: Arc<Regex>,
     pub(crate) status: u16,
     pub(crate) body: String,
@@ -172,14 +175,15 @@ fn overrides(extension: &Value) -> Vec<Override> {
     by_status
         .into_iter()
         .flatten()
-        .filter_map(|(of, list)| Some((of.parse().ok()?, list.as_array()?)))
+        .filter_map(|(of, list)| Some((of, list.as_array()?)))
         .flat_map(|(of, list)| list.iter().map(move |one| (of, one)))
         .filter_map(|(of, one)| {
             let headers = one.pointer("/response/headers").and_then(Value::as_object);
             Some(Override {
-                of,
+                of: of.clone(),
+                flag: text(one, "/match/flag").to_owned(),
                 message: cached(text(one, "/match/messagePattern"))?,
-                status: status(one.pointer("/response/statusCode"), of),
+                status: status(one.pointer("/response/statusCode"), of.parse().unwrap_or(500)),
                 body: text(one, "/response/body").to_owned(),
                 headers: headers
                     .into_iter()

@@ -69,12 +69,14 @@ pub(crate) async fn answer(
     let mut response = match call_backend(&forward).await {
         Ok(response) => response,
         Err(failed) => {
-            let (status, message) = match failed {
-                Failed::Lookup => (500, "Upstream host lookup failed"),
-                Failed::Timeout => (504, "Upstream service reached hard timeout."),
-                Failed::Other => (500, PROXY_FAILED),
+            let (status, message, flag) = match failed {
+                Failed::Lookup => (500, "Upstream host lookup failed", "DNS"),
+                Failed::Timeout => (504, "Upstream service reached hard timeout.", "URT"),
+                Failed::Refused => (500, PROXY_FAILED, "UCF"),
+                Failed::Other => (500, PROXY_FAILED, "UPE"),
             };
-            return answer::error(&forward.program, &forward.call.memory, status, message).map(full);
+            return answer::flagged_error(&forward.program, &forward.call.memory, status, message, flag)
+                .map(full);
         }
     };
     if forward.upgrades && response.status() == StatusCode::SWITCHING_PROTOCOLS {

@@ -1,6 +1,6 @@
 //! Connections to backends: one for each request, HTTP/1.1 or HTTP/2 without TLS. No request is changed here.
 
-use std::net::SocketAddr;
+use std::{io::ErrorKind, net::SocketAddr};
 
 use http::{Request, Response};
 use hyper::{
@@ -16,6 +16,7 @@ use crate::reply::AnyBody;
 pub(crate) enum Failed {
     Lookup,
     Timeout,
+    Refused,
     Other,
 }
 
@@ -38,7 +39,10 @@ async fn connect(authority: &str) -> Result<TokioIo<TcpStream>, Failed> {
     let addresses: Vec<SocketAddr> = found.map_err(|_| Failed::Lookup)?.collect();
     let stream = TcpStream::connect(addresses.as_slice())
         .await
-        .map_err(|_| Failed::Other)?;
+        .map_err(|error| match error.kind() {
+            ErrorKind::ConnectionRefused => Failed::Refused,
+            _ => Failed::Other,
+        })?;
     let _ = stream.set_nodelay(true);
     Ok(TokioIo::new(stream))
 }

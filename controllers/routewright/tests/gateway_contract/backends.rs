@@ -2,14 +2,17 @@
 
 use std::collections::BTreeMap;
 
+use routewright_tyk::translate::EXTENSION;
+use serde_json::json;
+
 use crate::{
     Backends, Case,
     gateway::Gateway,
     methods::at,
-    support::{target, unresolved},
+    support::{base, target, unresolved},
 };
 
-/// Sends `number` requests and counts the answers by backend; failures count as "500".
+/// Sends `number` requests and counts the answers by backend; failures count by their status.
 fn answers(gateway: &Gateway, path: &str, number: usize) -> BTreeMap<String, usize> {
     let mut counts = BTreeMap::new();
     for _ in 0..number {
@@ -57,6 +60,25 @@ pub(crate) fn an_unresolved_share_fails(backends: &Backends) -> Case {
             counts,
             BTreeMap::from([("500".to_owned(), 10), ("a".to_owned(), 40)])
         );
+    })
+}
+
+pub(crate) fn a_refused_connection_answers_503(backends: &Backends) -> Case {
+    let mut mixed = at("/refusing", backends);
+    mixed.targets = vec![
+        unresolved(1),
+        target("127.0.0.1:0", 2),
+        target(&backends.a.authority, 3),
+    ];
+    let mut own = at("/own-error", backends);
+    own.targets = vec![target("127.0.0.1:0", 1)];
+    let page = json!({"response": {"statusCode": 502, "body": "sorry"}});
+    own.base = base(json!({EXTENSION: {"errorOverrides": {"enabled": true, "value": {"5xx": [page]}}}}));
+    Case::new([mixed, own], |gateway| {
+        let wanted = [("500", 2), ("503", 4), ("a", 6)].map(|(who, count)| (who.to_owned(), count));
+        assert_eq!(answers(gateway, "/refusing", 12), wanted.into());
+        // A definition's own rule comes first.
+        assert_eq!(gateway.ask("GET", "/own-error").status, 502);
     })
 }
 

@@ -89,6 +89,7 @@ fn everywhere() -> Vec<(&'static str, Story)> {
         backends::weights_are_shares,
         backends::unresolved_answers_500,
         backends::an_unresolved_share_fails,
+        backends::a_refused_connection_answers_503,
         backends::the_host_header_arrives_as_sent,
         filters::request_headers_are_set_and_removed,
         filters::response_headers_are_set_and_removed,

@@ -14,7 +14,8 @@ use crate::{
 /// The wait before a document with a dropped field is written again. Only a write shows that Tyk was upgraded.
 pub(super) const RETRY: Duration = Duration::from_secs(600);
 
-/// Without this field, a method that no rule matches gets 403 in place of 404. The route works all the same.
+/// Without this field, a method that no rule matches gets 403 in place of 404, and an unreachable backend 500 in place of
+/// 503. The route works all the same.
 const OPTIONAL: &str = "errorOverrides";
 
 /// The first version of Tyk that knows a field, where that is newer than the oldest supported one.

@@ -8,7 +8,7 @@ use super::{
         certificate_id, identity, object,
     },
     base,
-    middleware::{self, Middleware, override_forbidden, transform},
+    middleware::{self, Middleware, override_forbidden, override_unreachable, transform},
     role, upstream,
 };
 use crate::{
@@ -139,6 +139,9 @@ fn join(
     }
     if own.not_found {
         override_forbidden(extension)?;
+    }
+    if upstream::reports_unreachable(plan) {
+        override_unreachable(extension)?;
     }
     Ok(root)
 }

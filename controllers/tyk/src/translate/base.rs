@@ -86,16 +86,18 @@ pub fn check(document: &Value) -> Result<(), Vec<String>> {
             }
         }
     }
-    let forbidden = pointer(extension, &["errorOverrides", "value", "403"]);
-    if forbidden.is_some_and(|rules| !rules.is_array() && !rules.is_null()) {
-        faults.push(format!("{FORBIDDEN}: must be a list"));
+    for code in OVERRIDDEN {
+        let rules = pointer(extension, &["errorOverrides", "value", code]);
+        if rules.is_some_and(|rules| !rules.is_array() && !rules.is_null()) {
+            faults.push(format!("{EXTENSION}.errorOverrides.value.{code}: must be a list"));
+        }
     }
     faults.extend(spelling::faults(root));
     if faults.is_empty() { Ok(()) } else { Err(faults) }
 }
 
-/// Where the rule for methods that no rule matches goes.
-const FORBIDDEN: &str = "x-tyk-api-gateway.errorOverrides.value.403";
+/// The lists that get the rules for unmatched methods and for unreachable backends.
+const OVERRIDDEN: [&str; 2] = ["403", "5xx"];
 
 pub(super) fn pointer<'a>(map: &'a Map<String, Value>, path: &[&str]) -> Option<&'a Value> {
     let (first, rest) = path.split_first()?;

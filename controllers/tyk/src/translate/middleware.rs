@@ -225,6 +225,22 @@ pub(super) fn override_error(
     code: &str,
     rule: Value,
 ) -> Result<(), Refusal> {
+    find_overrides(extension, code).map(|rules| rules.insert(0, rule))
+}
+
+/// Answers 503 in place of 500 if a backend takes no connection: for a Service without ready Pods, the network refuses it,
+/// has no route, or lets it time out. Tyk tries the rules of an exact code first, so every rule of a definition comes before these.
+pub(super) fn override_unreachable(extension: &mut Map<String, Value>) -> Result<(), Refusal> {
+    let rules =
+        ["UCF", "NRH", "UCT"].map(|flag| json!({"match": {"flag": flag}, "response": {"statusCode": 503}}));
+    find_overrides(extension, "5xx").map(|others| others.extend(rules))
+}
+
+/// Enables `errorOverrides`, and returns its rules for a status code.
+fn find_overrides<'a>(
+    extension: &'a mut Map<String, Value>,
+    code: &str,
+) -> Result<&'a mut Vec<Value>, Refusal> {
     let overrides = object(extension, "errorOverrides")?;
     if overrides.get("enabled").and_then(Value::as_bool) != Some(true) {
         // Overrides that the definition disabled stay disabled.
@@ -235,13 +251,7 @@ pub(super) fn override_error(
     if rules.is_null() {
         *rules = Value::Array(Vec::new());
     }
-    match rules {
-        Value::Array(rules) => {
-            rules.insert(0, rule);
-            Ok(())
-        }
-        _ => Err(Refusal::Base(format!(
-            "{EXTENSION}.errorOverrides.value.{code}: must be a list"
-        ))),
-    }
+    rules
+        .as_array_mut()
+        .ok_or_else(|| Refusal::Base(format!("{EXTENSION}.errorOverrides.value.{code}: must be a list")))
 }

@@ -23,10 +23,7 @@ const MAX_TURNS: usize = 200;
 /// Several targets are sorted, the resolved ones first: their order means nothing, and equal meaning is equal bytes.
 /// `url` is filled with the first one also when load balancing makes Tyk ignore it.
 pub(super) fn upstream(plan: &ApiPlan) -> Map<String, Value> {
-    let leaf = plan.ranked.as_ref().and_then(|ranked| match &ranked.role {
-        Role::Leaf(leaf) => Some(&**leaf),
-        _ => None,
-    });
+    let leaf = find_leaf(plan);
     let (keeps_path, transport, interleaves) = leaf
         .map(|leaf| (leaf.keeps_path, leaf.transport, leaf.interleaves))
         .unwrap_or_default();
@@ -71,16 +68,34 @@ pub(super) fn build_dead_proxy() -> Value {
     build_own_proxy(0)
 }
 
-/// Whether an API forwards requests, and has nowhere to send them.
-fn is_dead_end(plan: &ApiPlan, leaf: Option<&Leaf>) -> bool {
+fn find_leaf(plan: &ApiPlan) -> Option<&Leaf> {
+    match &plan.ranked.as_ref()?.role {
+        Role::Leaf(leaf) => Some(leaf),
+        _ => None,
+    }
+}
+
+/// Whether an API has a resolved target.
+fn has_backend(plan: &ApiPlan, leaf: Option<&Leaf>) -> bool {
     let ways = leaf.into_iter().flat_map(|leaf| leaf.ways.iter());
     let mut targets = plan
         .targets
         .iter()
         .chain(ways.filter_map(|way| way.target.as_ref()));
-    (plan.ranked.is_none() || leaf.is_some_and(|leaf| leaf.sessions.is_none()))
+    leaf.is_some_and(|leaf| leaf.sessions.is_some()) || targets.any(|target| target.authority.is_some())
+}
+
+/// Whether a failed connection gets 503. A dead end keeps its 500, and gRPC has an answer of its own.
+pub(super) fn reports_unreachable(plan: &ApiPlan) -> bool {
+    let leaf = find_leaf(plan);
+    has_backend(plan, leaf) && leaf.is_none_or(|leaf| leaf.grpc.is_none())
+}
+
+/// Whether an API forwards requests, and has nowhere to send them.
+fn is_dead_end(plan: &ApiPlan, leaf: Option<&Leaf>) -> bool {
+    (plan.ranked.is_none() || leaf.is_some())
         && plan.operations.values().any(|one| one.redirect.is_none())
-        && targets.all(|target| target.authority.is_none())
+        && !has_backend(plan, leaf)
         && !plan
             .base
             .as_ref()

@@ -28,7 +28,7 @@ fn every() -> routewright_tyk::verdict::ApiPlan {
 /// When every method of OpenAPI is matched nothing is forbidden, also methods outside of OpenAPI.
 #[test]
 fn a_rule_without_method_forbids_nothing() {
-    assert_eq!(extension(&plan(), "/errorOverrides"), Value::Null);
+    assert_eq!(extension(&plan(), FORBIDDEN), Value::Null);
     assert_eq!(extension(&plan(), "/middleware"), Value::Null);
 }
 
@@ -42,16 +42,17 @@ fn unmatched_methods_get_404() {
         json!({"operations": {"get": {"allow": {"enabled": true}}, "post": {"allow": {"enabled": true}}}})
     );
     assert_eq!(
-        extension(&plan, "/errorOverrides"),
-        json!({"enabled": true, "value": {"403": [{
+        extension(&plan, FORBIDDEN),
+        json!([{
             "match": {"messagePattern": "^Requested endpoint is forbidden$"},
             "response": {
                 "statusCode": 404,
                 "body": "Not Found",
                 "headers": {"Content-Type": "text/plain; charset=utf-8"},
             },
-        }]}})
+        }])
     );
+    assert_eq!(extension(&plan, "/errorOverrides/enabled"), true);
 }
 
 /// The second way: entries of the route would widen the allow list of a definition, so the other methods get an answer.

@@ -98,7 +98,7 @@ fn a_session_stays_on_the_last_pod_while_that_pod_drains() {
         site.apply(with_conditions(&[(&pod, DRAINING)]));
         assert_eq!(visit(site, pair), ("p0".to_owned(), None));
         site.apply(with_conditions(&[(&pod, STOPPED)]));
-        assert_eq!(visit(site, pair).0, "500");
+        assert_eq!(visit(site, pair).0, "503");
     });
 }
 

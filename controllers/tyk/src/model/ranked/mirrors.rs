@@ -71,7 +71,7 @@ pub(in crate::model) fn list_live(
         targets: weights::targets_of([(&mirror.backend, found)]),
         transport: find_transport(mirror).unwrap_or_default(),
     });
-    live.filter(|one| one.share.0 > 0 && one.targets.iter().any(|target| target.authority.is_some()))
+    live.filter(|one| one.share.0 > 0 && one.targets.iter().any(Target::has_endpoints))
         .collect()
 }
 

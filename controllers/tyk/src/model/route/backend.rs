@@ -19,6 +19,7 @@ use crate::{
         text::is_label,
     },
     ranked::Transport,
+    target::NO_ENDPOINTS,
 };
 
 /// The appProtocol of HTTP/2 without TLS.
@@ -137,9 +138,11 @@ fn resolve(view: &View<'_>, route: &Key, backend: &BackendRef, is_by_pod: bool) 
     Ok(match (transport.is_tls(), is_headless) {
         // Tyk verifies the host of the URL, so it must be a name. That of a headless Service leads to the Pods' own port.
         (true, true) => {
-            let mut ports = view.slices(key).flat_map(|slice| &slice.ports);
+            let ready = view.slices(key).filter(|slice| !slice.ready.is_empty());
+            let mut ports = ready.flat_map(|slice| &slice.ports);
             let found = ports.find(|(other, _)| *other == port.name);
-            vec![found.map(|(_, number)| format!("{name}:{number}"))]
+            let authority = found.map(|(_, number)| format!("{name}:{number}"));
+            vec![Some(authority.unwrap_or_else(|| NO_ENDPOINTS.to_owned()))]
         }
         (false, true) => endpoints(view, service, port),
         // Manifests have no EndpointSlices.
@@ -278,7 +281,7 @@ fn endpoints(view: &View<'_>, service: &Service, port: &ServicePort) -> Vec<Opti
         found = list_addresses(view, service, port, |slice| &slice.draining);
     }
     if found.is_empty() {
-        return vec![None];
+        found.insert(NO_ENDPOINTS.to_owned());
     }
     found.into_iter().map(Some).collect()
 }

@@ -77,12 +77,15 @@ fn backend_headless_service_uses_the_addresses_of_its_pods() {
             ("web.shop.svc.cluster.local:80".into(), 3)
         ]
     );
-    // and without a ready address its share fails
+    // and without a ready address its share goes to a port that refuses connections
     world.gone(Kind::EndpointSlice, "shop", "db-1");
     world.gone(Kind::EndpointSlice, "shop", "db-2");
     assert_eq!(
         world.targets("r"),
-        [("?".into(), 1), ("web.shop.svc.cluster.local:80".into(), 1)]
+        [
+            ("127.0.0.1:0".into(), 1),
+            ("web.shop.svc.cluster.local:80".into(), 1)
+        ]
     );
     assert_eq!(refs(&world, "r"), "True ResolvedRefs");
 }

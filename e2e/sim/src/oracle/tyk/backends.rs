@@ -13,6 +13,8 @@ use super::{
 
 /// The upstream of a reference that does not resolve.
 pub(super) const UNRESOLVED: &str = "http://unresolved.backend.invalid";
+/// The authority of a headless Service without ready addresses. It refuses connections, and the client gets 503.
+const NO_ENDPOINTS: &str = "127.0.0.1:0";
 
 /// Shares of the traffic by authority; `None` for what is not resolved.
 pub(super) type Shares = BTreeMap<Option<String>, f64>;
@@ -189,11 +191,7 @@ pub(super) fn shares(
                     *shares.entry(Some(authority.clone())).or_default() += share / all.len() as f64;
                 }
             }
-            // Lenient: a headless Service without ready addresses beside other backends is left open.
-            Target::Authorities(_) => {
-                sure = Tri::Maybe;
-                *shares.entry(None).or_default() += share;
-            }
+            Target::Authorities(_) => *shares.entry(Some(NO_ENDPOINTS.to_owned())).or_default() += share,
             Target::Unresolved(_) => *shares.entry(None).or_default() += share,
             Target::Open => sure = Tri::Maybe,
         }

@@ -74,7 +74,8 @@ fn build_schema() -> Value {
     json!({
         "description": "Gives each Gateway of the class its own Tyk. Needs `--enable-tyk-managed`, and excludes `env`, \
                         `secretRef`, `dataPlane` and `dataPlanes`. The context of a Gateway may override `replicas`, \
-                        `resources`, `service`, `drainSeconds`, `accessLogs`, `maxRequestBytes` and `redis.persistent`.",
+                        `resources`, `service`, `drainSeconds`, `accessLogs`, `telemetry`, `maxRequestBytes` and \
+                        `redis.persistent`.",
         "type": "object",
         "nullable": true,
         "properties": {
@@ -85,6 +86,17 @@ fn build_schema() -> Value {
             "service": build_service_schema(),
             "drainSeconds": number("Seconds for which a terminating Pod of Tyk keeps serving; 10 when left out.", 1..=3600),
             "accessLogs": switch("Tyk logs a line for each request. False when left out."),
+            "telemetry": {
+                "description": "Metrics and traces of requests. A Gateway's context overrides each field.",
+                "type": "object",
+                "properties": {
+                    "endpoint": text(
+                        "Base URL of an OTLP/HTTP receiver, such as `http://collector.monitoring:4318`. Tyk sends nothing when \
+                         it is empty or left out."
+                    ),
+                    "tracePercent": number("Share of the requests that Tyk traces. No traces when 0 or left out.", 0..=100),
+                },
+            },
             "maxRequestBytes": number(
                 "Largest request body; a larger one gets 413. Any limit makes gRPC streams from the client hang. \
                  No limit when 0 or left out.",

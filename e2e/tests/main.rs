@@ -33,6 +33,7 @@ mod tyk;
 mod tyk_access;
 mod tyk_fleet;
 mod tyk_managed;
+mod tyk_production;
 mod tyk_protected;
 mod tyk_quick_start;
 mod tyk_rollback;

@@ -73,17 +73,23 @@ pub(crate) fn tally(statuses: impl IntoIterator<Item = u16>) -> BTreeMap<u16, us
 impl Shop {
     /// Installs the operator into the namespace `home`, and publishes the Gateway `public` for the routes of all namespaces.
     pub(crate) async fn open(s: &Scenario, home: &str) -> Result<Self> {
+        Self::open_with(s, home, |_| ()).await
+    }
+
+    /// The same, after `adjust` has changed the chart's values.
+    pub(crate) async fn open_with(s: &Scenario, home: &str, adjust: impl FnOnce(&mut Value)) -> Result<Self> {
         let cluster = s.cluster;
         let node = cluster.own_node()?;
         let (program, templates) = Which::require()?;
         cluster.gateway_crds("standard").await?;
         let settings = load_images(cluster, Which::Real { program, templates }).await?;
-        let site = Site {
+        let mut site = Site {
             cluster,
             stage: Stage::new(s).await?,
             release: Release::new(cluster, "routewright", home)?,
             values: json!({"tyk": {"managed": {"enabled": true, "settings": settings}, "sessions": {"enabled": true}}}),
         };
+        adjust(&mut site.values);
         site.prepare_namespace().await?;
         site.release.install(site.values.clone()).await?;
         let mut listener = plain(80);
@@ -99,6 +105,7 @@ impl Shop {
             site,
             client: reqwest::Client::builder()
                 .no_proxy()
+                .redirect(reqwest::redirect::Policy::none())
                 .pool_max_idle_per_host(0)
                 .timeout(Duration::from_secs(30))
                 .build()

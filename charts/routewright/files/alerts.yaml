@@ -172,3 +172,21 @@
   annotations:
     summary: "{{ $value }} Gateways on Tyk are not programmed ({{ $labels.reason }})"
     description: The condition Programmed of each Gateway names the remedy.
+- alert: RoutewrightCertificateEnds
+  expr: |
+    min(routewright_tyk_certificate_expiry_timestamp_seconds and on (job, instance) $release) by (gateway_namespace, gateway, secret)
+      - time() < 7 * 86400
+  for: 30m
+  labels: {severity: warning}
+  annotations:
+    summary: "The certificate in {{ $labels.secret }} ends within seven days, or has ended"
+    description: "Clients of the Gateway {{ $labels.gateway_namespace }}/{{ $labels.gateway }} refuse it from then on. Renew the certificate."
+- alert: RoutewrightRouteErrors
+  expr: |
+    sum(rate(tyk_route_requests_total{code=~"5.."}[5m])) by (gateway_namespace, gateway, route_namespace, route)
+      / sum(rate(tyk_route_requests_total[5m])) by (gateway_namespace, gateway, route_namespace, route) > 0.05
+  for: 10m
+  labels: {severity: warning}
+  annotations:
+    summary: "{{ $value | humanizePercentage }} of the requests for {{ $labels.route_namespace }}/{{ $labels.route }} fail"
+    description: "The Gateway {{ $labels.gateway_namespace }}/{{ $labels.gateway }} answers them with a status of 500 or above."

@@ -60,6 +60,8 @@ tyk:
     gatewayNamespaces: []
     # Pods of Tyk for each Gateway; 0 leaves the number to an autoscaler.
     replicas: 2
+    # Base URL of an OTLP/HTTP receiver for the metrics of requests, e.g. `http://collector.monitoring:4318`; none when empty.
+    otlpEndpoint: ""
     # Further fields of `spec.managed` in that OperatorContext, such as `image` and `serviceType`.
     settings: {}
 

@@ -11,6 +11,9 @@
 {{- with .Values.tyk.managed.replicas }}
 {{- $_ := set $settings "replicas" . }}
 {{- end }}
+{{- with .Values.tyk.managed.otlpEndpoint }}
+{{- $_ := set $settings "telemetry" (mergeOverwrite (default dict $settings.telemetry) (dict "endpoint" .)) }}
+{{- end }}
 {{- $_ := set $context.spec "managed" $settings }}
 {{- $annotations := deepCopy .Values.commonAnnotations }}
 {{- with include "routewright.unknownSettings" . }}

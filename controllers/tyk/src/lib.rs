@@ -18,6 +18,7 @@ pub mod markers;
 pub mod metrics;
 pub mod model;
 pub mod objects;
+pub mod observation;
 pub mod partner;
 pub mod ranked;
 pub mod sync;

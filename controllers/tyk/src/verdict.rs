@@ -19,8 +19,8 @@ use crate::objects::{
     managed::{Infrastructure, ManagedSettings},
     route::{HeaderEdit, Method, ParentRef},
 };
-use crate::ranked::Role;
 pub use crate::{changes::Changes, target::Target};
+use crate::{observation::ObservationLevel, ranked::Role};
 
 /// A Warning or Normal event to publish on a transition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -451,7 +451,9 @@ pub struct ApiPlan {
     /// Path value of the match (normalised).
     pub path: String,
     /// dataPlane.tags
-    pub tags: Vec<String>,
+    pub tags: Arc<[String]>,
+    /// How closely the Gateway's requests are observed.
+    pub observation: ObservationLevel,
     /// Certificates of the listeners that yielded the host, sorted; empty without a host.
     pub certificates: Vec<CertificateUse>,
     /// The Gateway's certificate for backends that speak TLS.

@@ -145,6 +145,7 @@ pub(super) static PARTS: [SuitePart; 16] = [
         scenarios("tyk_protected::"),
         scenarios("mistakes::each").with(PREBUILT_GARAGE),
         scenarios("tyk_access::"),
+        scenarios("tyk_production::"),
         tests("tyk", ""),
         tests("gateway_contract", ""),
         scenarios("tyk_managed::"),

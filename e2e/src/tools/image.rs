@@ -23,6 +23,8 @@ pub const TRAEFIK: &str = "routewright.test/traefik:prebuilt";
 pub const PREBUILT_GARAGE: &str = "routewright.test/garage:prebuilt";
 /// The OpenID provider.
 pub const OPENID_PROVIDER: &str = "routewright.test/openid-provider:built";
+/// Prometheus.
+pub const PROMETHEUS: &str = "routewright.test/prometheus:built";
 /// The echo server.
 pub const TESTAPP: &str = "routewright.test/testapp:1";
 /// Garage.
@@ -345,6 +347,7 @@ pub fn of_part(tools: &Tools, part: Part) -> Result<PathBuf> {
         Part::ApiServer => Image::new(API_SERVER).program(&file, "/kube-apiserver").user(""),
         Part::Valkey => Image::new(VALKEY).program(&file, "/valkey-server"),
         Part::OpenIdProvider => Image::new(OPENID_PROVIDER).program(&file, "/server"),
+        Part::Prometheus => Image::new(PROMETHEUS).program(&file, "/prometheus"),
         Part::Traefik => Image::new(TRAEFIK).program(&file, "/traefik"),
         Part::PrebuiltGarage => Image::new(PREBUILT_GARAGE).program(&file, "/garage"),
         Part::TestApp => Image::new(TESTAPP).program(&file, "/app").port(8080),

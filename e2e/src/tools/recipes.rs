@@ -22,6 +22,8 @@ const LUA: &str = "v1.1.1";
 pub const ENVOY_GATEWAY: &str = "v1.9.1";
 /// Version of the library zitadel/oidc.
 const OIDC: &str = "v3.53.0";
+/// The package of Prometheus, whose version its module folder pins.
+const PROMETHEUS: &str = "github.com/prometheus/prometheus/cmd/prometheus";
 const ACTIONLINT: &str = "v1.7.12";
 /// Version of kind. A later one may drop cgroup v1.
 pub(super) const KIND: &str = "v0.32.0";
@@ -65,6 +67,8 @@ pub enum Part {
     EnvoyGateway,
     /// The example server of the library zitadel/oidc, as an OpenID provider.
     OpenIdProvider,
+    /// Prometheus, as a receiver of OTLP. The packages of Debian 12 and conda-forge are too old for that.
+    Prometheus,
 }
 
 /// A step of a recipe. Everything in it is part of the cache key.
@@ -109,7 +113,7 @@ pub(super) enum Step {
 
 impl Part {
     /// Every part.
-    pub const ALL: [Part; 18] = [
+    pub const ALL: [Part; 19] = [
         Part::Kind,
         Part::NodeImage,
         Part::Kubectl,
@@ -128,6 +132,7 @@ impl Part {
         Part::EnvoyGateway,
         Part::Valkey,
         Part::OpenIdProvider,
+        Part::Prometheus,
     ];
 
     /// Name in messages and folder names.
@@ -151,6 +156,7 @@ impl Part {
             Part::GatewayApi => "gateway-api",
             Part::EnvoyGateway => "envoy-gateway",
             Part::OpenIdProvider => "openid-provider",
+            Part::Prometheus => "prometheus",
         }
     }
 
@@ -175,6 +181,7 @@ impl Part {
             Part::GatewayApi => &["conformance.test", "echo-basic"],
             Part::EnvoyGateway => &["envoy-gateway"],
             Part::OpenIdProvider => &["server"],
+            Part::Prometheus => &["prometheus"],
         }
     }
 
@@ -182,7 +189,7 @@ impl Part {
     pub fn minutes(self) -> u32 {
         match self {
             Part::ApiServer | Part::Garage | Part::EnvoyGateway => 6,
-            Part::Contour | Part::GatewayApi | Part::NodeImage => 3,
+            Part::Contour | Part::GatewayApi | Part::NodeImage | Part::Prometheus => 3,
             _ => 1,
         }
     }
@@ -282,6 +289,8 @@ impl Part {
                 output: "envoy",
             }],
             Part::OpenIdProvider => vec![install("github.com/zitadel/oidc/v3/example/server", OIDC)],
+            // The tag leaves out the clients of cloud providers, which are most of the build.
+            Part::Prometheus => vec![go(&["-tags=remove_all_sd", PROMETHEUS], String::new())],
             Part::Lua => vec![install("github.com/yuin/gopher-lua/cmd/glua", LUA)],
             Part::Actionlint => vec![install("github.com/rhysd/actionlint/cmd/actionlint", ACTIONLINT)],
             Part::Garage => vec![Step::CargoInstall {

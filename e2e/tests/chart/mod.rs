@@ -13,7 +13,7 @@ mod queries;
 pub(crate) mod release;
 pub(crate) mod rollback;
 mod settings;
-mod signals;
+pub(crate) mod signals;
 mod text;
 mod tyk;
 

@@ -4,7 +4,7 @@ use routewright_e2e::base::env::repository;
 use routewright_e2e::base::sh;
 use serde_json::{Value, json};
 
-use crate::chart::signals::{read_panels, render_rules};
+use crate::chart::signals::{fill_query, read_panels, render_rules};
 
 /// The target labels of a ServiceMonitor, and those of a scraper that sets only the two that every scraper sets.
 const SCRAPERS: [&str; 2] = [
@@ -14,7 +14,7 @@ const SCRAPERS: [&str; 2] = [
 
 /// An alert, a series that it reads, and the values of that series per minute: healthy, and broken.
 #[rustfmt::skip]
-const CASES: [(&str, &str, &str, &str); 23] = [
+const CASES: [(&str, &str, &str, &str); 25] = [
     ("NobodyLeads", "routewright_leader{", "1+0x120", "0+0x120"),
     ("Down", r#"routewright_build_info{installation="ns1/routewright","#, "1+0x120", "1+0x90 stale"),
     ("Panics", r#"controller_runtime_reconcile_panics_total{controller="a","#, "2+0x120", "0+1x120"),
@@ -38,6 +38,8 @@ const CASES: [(&str, &str, &str, &str); 23] = [
     ("TykTroubled", r#"routewright_tyk_apis{mode="ce",state="troubled","#, "0+0x120", "1+0x120"),
     ("TykDrifts", r#"routewright_tyk_drifts_total{mode="ce",drift="missing","#, "50+0x120", "0+1x120"),
     ("GatewaysNotProgrammed", r#"routewright_tyk_gateways{condition="Programmed",status="False",reason="Pending","#, "0+0x120", "1+0x120"),
+    ("CertificateEnds", r#"routewright_tyk_certificate_expiry_timestamp_seconds{gateway="a",secret="tyk/a","#, "700000+0x120", "600000+0x120"),
+    ("RouteErrors", r#"tyk_route_requests_total{route="a",code="503","#, "0+5x120", "0+6x120"),
 ];
 
 /// The alerts on counters that must fire for a single event, also if the series first appears with it.
@@ -58,6 +60,11 @@ fn list_series(scraper: &str, broken: &str, is_new: bool) -> Vec<Value> {
             "3",
             "1+0x120",
         ),
+        build(
+            r#"tyk_route_requests_total{route="a",code="200","#,
+            "1",
+            "0+100x120",
+        ),
         build("routewright_leader{", "2", "0+0x120"),
         build("routewright_leader{", "3", "1+0x120"),
     ];
@@ -70,7 +77,8 @@ fn list_series(scraper: &str, broken: &str, is_new: bool) -> Vec<Value> {
         let values = if alert == broken { bad } else { good };
         all.push(build(series, "1", values));
         match alert {
-            "NobodyLeads" => {}
+            // The series of requests come from Tyk, and belong to no installation.
+            "NobodyLeads" | "RouteErrors" => {}
             "Down" => all.push(build(series, "2", values)),
             _ => all.push(build(series, "3", bad)),
         }
@@ -87,9 +95,7 @@ fn each_alert_fires_for_its_own_fault_and_each_panel_evaluates() {
     assert_eq!(alerts, CASES.map(|case| format!("Routewright{}", case.0)));
     for panel in read_panels() {
         for target in panel["targets"].as_array().unwrap() {
-            let query = target["expr"].as_str().unwrap().replace("$__rate_interval", "5m");
-            let query = query.replace("$installation", "ns1/routewright");
-            rules.push(json!({"record": format!("panel_{}", rules.len()), "expr": query}));
+            rules.push(json!({"record": format!("panel_{}", rules.len()), "expr": fill_query(target)}));
         }
     }
     let mut tests = Vec::new();

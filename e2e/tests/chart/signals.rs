@@ -10,14 +10,30 @@ use serde_json::{Value, json};
 
 use crate::chart::text::render;
 
-const DASHBOARDS: [&str; 3] = ["operator", "garage", "tyk"];
+const DASHBOARDS: [&str; 4] = ["operator", "garage", "tyk", "traffic"];
 
 fn read(path: &str) -> String {
     fs::read_to_string(repository().join(path)).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
 
-fn read_dashboard(name: &str) -> Value {
+pub(crate) fn read_dashboard(name: &str) -> Value {
     serde_json::from_str(&read(&format!("charts/routewright/files/dashboards/{name}.json"))).unwrap()
+}
+
+/// Returns the query of a panel's target, with a value for each of Grafana's variables.
+pub(crate) fn fill_query(target: &Value) -> String {
+    let values = [
+        ("$__rate_interval", "5m"),
+        ("$installation", "ns1/routewright"),
+        ("$gateway_namespace", ".*"),
+        ("$gateway", ".*"),
+        ("$route_namespace", ".*"),
+        ("$route", ".*"),
+    ];
+    let query = target["expr"].as_str().unwrap().to_owned();
+    values
+        .iter()
+        .fold(query, |query, (name, value)| query.replace(name, value))
 }
 
 /// Returns the panels of all dashboards.
@@ -114,6 +130,7 @@ fn a_release_has_the_dashboards_of_its_features() {
         ("ingress.enabled=true", &["garage", "operator"][..]),
         ("garageKeys.enabled=true", &["garage", "operator"]),
         ("tyk.enabled=true", &["operator", "tyk"]),
+        ("tyk.managed.enabled=true", &["operator", "traffic", "tyk"]),
         (
             "tyk.enabled=true,garageBuckets.enabled=true",
             &["garage", "operator", "tyk"],
@@ -177,7 +194,11 @@ fn every_panel_has_a_place_a_unit_and_the_chosen_installation() {
                 "{panel}"
             );
             for target in panel["targets"].as_array().unwrap() {
-                let own = r#"routewright_build_info{installation="$installation"}"#;
+                // Tyk's own series belong to a Gateway, and know no installation.
+                let own = match name {
+                    "traffic" => r#"{gateway_namespace=~"$gateway_namespace",gateway=~"$gateway""#,
+                    _ => r#"routewright_build_info{installation="$installation"}"#,
+                };
                 assert!(target["expr"].as_str().unwrap().contains(own), "{target}");
             }
         }

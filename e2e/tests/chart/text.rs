@@ -991,9 +991,15 @@ fn the_policy_is_the_releases_own() {
 fn metrics(expression: &str) -> BTreeSet<String> {
     let word = |c: char| !(c.is_ascii_alphanumeric() || c == '_' || c == ':');
     let names = expression.split(word).filter(|w| {
-        ["routewright_", "controller_runtime_", "workqueue_", "process_"]
-            .iter()
-            .any(|p| w.starts_with(p))
+        [
+            "routewright_",
+            "controller_runtime_",
+            "workqueue_",
+            "process_",
+            "tyk_route_",
+        ]
+        .iter()
+        .any(|p| w.starts_with(p))
     });
     names.map(str::to_owned).collect()
 }

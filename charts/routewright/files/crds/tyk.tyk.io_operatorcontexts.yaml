@@ -360,7 +360,7 @@ spec:
                   Gives each Gateway of the class its own Tyk. Needs `--enable-tyk-managed`, and
                   excludes `env`, `secretRef`, `dataPlane` and `dataPlanes`. The context of a
                   Gateway may override `replicas`, `resources`, `service`, `drainSeconds`, `accessLogs`,
-                  `maxRequestBytes` and `redis.persistent`.
+                  `telemetry`, `maxRequestBytes` and `redis.persistent`.
                 properties:
                   accessLogs:
                     description: Tyk logs a line for each request. False when left out.
@@ -512,6 +512,22 @@ spec:
                     - NodePort
                     - ClusterIP
                     type: string
+                  telemetry:
+                    description: Metrics and traces of requests. A Gateway's context overrides each field.
+                    properties:
+                      endpoint:
+                        description: >-
+                          Base URL of an OTLP/HTTP receiver, such as `http://collector.monitoring:4318`.
+                          Tyk sends nothing when it is empty or left out.
+                        maxLength: 512
+                        type: string
+                      tracePercent:
+                        description: Share of the requests that Tyk traces. No traces when 0 or left out.
+                        format: int32
+                        maximum: 100
+                        minimum: 0
+                        type: integer
+                    type: object
                 type: object
               secretRef:
                 description: "Secret with the connection: keys `TYK_MODE`, `TYK_URL`, `TYK_AUTH`, `TYK_ORG`, `TYK_TLS_INSECURE_SKIP_VERIFY`, `TYK_USER_OWNERS` and `TYK_USER_GROUP_OWNERS` (the last two separated by commas). Its values beat those of env. Counts only in the context of a GatewayClass."

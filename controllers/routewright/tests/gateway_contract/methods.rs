@@ -23,7 +23,7 @@ pub(crate) fn at(path: &str, backends: &Backends) -> ApiPlan {
 pub(crate) fn the_upstream_receives_the_full_path(backends: &Backends) -> Case {
     // Tags mean nothing to a gateway that is not segmented.
     let plan = ApiPlan {
-        tags: vec!["edge".to_owned()],
+        tags: ["edge".to_owned()].into(),
         ..at("/kept", backends)
     };
     Case::new([plan], |gateway| {

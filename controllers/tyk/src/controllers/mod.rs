@@ -3,6 +3,7 @@
 pub mod access;
 mod authentication_filter;
 pub mod backend_tls;
+pub mod certificate_gauge;
 pub mod connectivity;
 pub mod definition;
 pub mod gateway;

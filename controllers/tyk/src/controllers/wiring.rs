@@ -15,6 +15,7 @@ use super::{
     access::{AccessPlaces, AccessWiring, PolicyBoard},
     authentication_filter::{self, FilterController},
     backend_tls::{self, PolicyController},
+    certificate_gauge::CertificateGauge,
     connectivity::{self, ConnectionHealth, ContextController, ContextEffects, InstalledSchema},
     definition::{self, AcceptedOwner, DefinitionController},
     gateway::{self, GatewayController},
@@ -185,6 +186,8 @@ impl Wiring<'_> {
         let definitions = self.context.queue::<DefinitionController>();
         self.index
             .listen(self.gauges.follow_index(self.index.clone(), self.caches.clone()));
+        self.index
+            .listen(CertificateGauge::new(&self.context.metrics).follow_index(self.index.clone()));
         self.index.listen(Box::new(move |changes| {
             changes
                 .classes

@@ -7,7 +7,9 @@ use serde_json::{Map, Value};
 use super::{
     field::{Field, non_empty},
     managed_service::{ServiceSettings, read_type},
+    telemetry::TelemetrySettings,
 };
+use crate::observation::ObservationLevel;
 
 /// The condition of a Gateway that the controller `tyk-managed` writes, and from which the model derives Programmed.
 pub const DATA_PLANE_READY: &str = "routewright.dev/DataPlaneReady";
@@ -39,13 +41,14 @@ const POD_FIELDS: [&str; 6] = [
 ];
 
 /// The fields of `spec.managed` that the context of a Gateway may set, besides `redis.persistent`. None of them chooses what a
-/// Pod runs or reaches.
-const GATEWAY_FIELDS: [&str; 6] = [
+/// Pod runs or may read.
+const GATEWAY_FIELDS: [&str; 7] = [
     "replicas",
     "resources",
     "service",
     "drainSeconds",
     "accessLogs",
+    "telemetry",
     "maxRequestBytes",
 ];
 
@@ -76,6 +79,7 @@ pub struct ManagedSettings {
     pub(crate) drain_seconds: Option<u16>,
     /// `accessLogs`; `None` if left out.
     pub(crate) logs_requests: Option<bool>,
+    pub(crate) telemetry: TelemetrySettings,
     /// Zero means no limit.
     pub(crate) max_request_bytes: Option<u32>,
     /// The Pods name no user or group.
@@ -140,6 +144,7 @@ impl ManagedSettings {
             service: ServiceSettings::read(at.field("service")),
             drain_seconds: read_number(at.field("drainSeconds"), 1..=3600),
             logs_requests: read_switch(at.field("accessLogs")),
+            telemetry: TelemetrySettings::read(at.field("telemetry")),
             max_request_bytes: read_number(at.field("maxRequestBytes"), 0..=i32::MAX),
             platform_assigns_user: read_switch(at.field("platformAssignsUser")) == Some(true),
             runs_scripts: read_switch(at.field("javascript")) != Some(false),
@@ -168,9 +173,23 @@ impl ManagedSettings {
             service: own.service.clone().or(class.service),
             drain_seconds: own.drain_seconds.or(class.drain_seconds),
             logs_requests: own.logs_requests.or(class.logs_requests),
+            telemetry: own.telemetry.clone().or(class.telemetry),
             max_request_bytes: own.max_request_bytes.or(class.max_request_bytes),
             is_redis_persistent: own.is_redis_persistent.or(class.is_redis_persistent),
             ..class
+        }
+    }
+
+    /// Returns what the documents of the Gateway's routes must support.
+    pub(crate) fn choose_observation(&self) -> ObservationLevel {
+        if self.telemetry.find_trace_percent().is_some() {
+            ObservationLevel::Traced
+        } else if self.telemetry.find_endpoint().is_some() {
+            ObservationLevel::Measured
+        } else if self.logs_requests == Some(true) {
+            ObservationLevel::Logged
+        } else {
+            ObservationLevel::None
         }
     }
 

@@ -26,6 +26,7 @@ pub(crate) mod pattern;
 mod problem;
 pub(crate) mod reported;
 pub mod route;
+pub mod telemetry;
 pub mod text;
 mod tls;
 

@@ -9,7 +9,7 @@ use super::{
     },
     base,
     middleware::{self, Middleware, override_forbidden, override_unreachable, transform},
-    role, upstream,
+    observe, role, upstream,
 };
 use crate::{
     objects::{
@@ -51,8 +51,11 @@ pub fn translate(plan: &ApiPlan) -> Result<OasApi, Refusal> {
             .into_iter()
             .for_each(remove_forgeries);
     }
-    if let (Some(ranked), Some(root)) = (&plan.ranked, document.as_object_mut()) {
-        role::apply_role(root, plan, ranked, &id)?;
+    if let Some(root) = document.as_object_mut() {
+        if let Some(ranked) = &plan.ranked {
+            role::apply_role(root, plan, ranked, &id)?;
+        }
+        observe::apply_observation(object(root, EXTENSION)?, plan)?;
     }
     Ok(OasApi { id, document })
 }
@@ -195,7 +198,7 @@ fn set_routing(extension: &mut Map<String, Value>, plan: &ApiPlan, id: &str) -> 
     );
     let host = plan.host.as_deref();
     let domain = host.map(|host| custom_domain(host, org, &plan.certificates));
-    let tags = (!plan.tags.is_empty()).then(|| json!({"enabled": true, "tags": plan.tags}));
+    let tags = (!plan.tags.is_empty()).then(|| json!({"enabled": true, "tags": *plan.tags}));
     for (key, value) in [("customDomain", domain), ("gatewayTags", tags)] {
         match value {
             Some(value) => server.insert(key.to_owned(), value),

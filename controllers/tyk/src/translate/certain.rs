@@ -26,7 +26,7 @@ pub fn is_surely_translatable(plan: &ApiPlan) -> bool {
         .into_iter()
         .flatten()
         .chain([&plan.connection.org])
-        .chain(&plan.tags)
+        .chain(plan.tags.iter())
         .chain(plan.targets.iter().filter_map(|target| target.authority.as_ref()));
     plan.base.is_none()
         && !plan.operations.is_empty()

@@ -4,6 +4,7 @@
 //! attached definition's document. `base` and `spelling` check that document, and `attach` finds its conflicts with the route.
 //! With extensions, `role` adapts the result, helped by `entrance`, `selector`, `ways`, `triggers`, `cors`, `redirect`,
 //! `mirror`, `session` and `grpc`.
+//! `observe` adds what access logs, metrics and traces need.
 //! `needs` tells the model what a definition rules out. `port` builds the APIs of a Gateway itself. `stamp` adds the owner.
 
 mod api;
@@ -19,6 +20,7 @@ mod grpc;
 mod middleware;
 mod mirror;
 pub(crate) mod needs;
+mod observe;
 mod port;
 mod redirect;
 mod rewrite;

@@ -6,14 +6,17 @@ use serde_json::{Value, json};
 use super::{
     api::{EXTENSION, RESPONSE_HEADERS, Refusal, object},
     edit::{JsonMap, enable_variables, find_operation, set_header},
+    middleware::override_error,
     rewrite::{ABSOLUTE, without_root},
     script::add_script,
     token_free::TOKEN_FREE,
     triggers::match_variable,
 };
-use crate::{objects::route::PathRewrite, ranked::Location, verdict::ApiPlan};
+use crate::{objects::route::PathRewrite, observation::ObservationLevel, ranked::Location, verdict::ApiPlan};
 
 const SCRIPT: &str = include_str!("redirect.js");
+/// Tyk logs and counts the answer of a script only if it is an error, so an observed redirect begins as this one.
+const SCRIPT_ERROR: u16 = 500;
 
 /// Replaces the fixed location in the document of a leaf.
 pub(super) fn apply_location(root: &mut JsonMap, plan: &ApiPlan, location: &Location) -> Result<(), Refusal> {
@@ -38,6 +41,10 @@ fn redirect_by_script(root: &mut JsonMap, plan: &ApiPlan, location: &Location) -
             .map_or(status, |redirect| redirect.status);
         find_operation(extension, *method)?.remove("mockResponse");
     }
+    if plan.observation != ObservationLevel::None {
+        override_error(extension, &SCRIPT_ERROR.to_string(), build_answer(plan, status))?;
+        status = SCRIPT_ERROR;
+    }
     let (path, skip, is_whole) = match &location.path {
         None => ("", 0, false),
         Some(PathRewrite::Prefix(new)) => (without_root(new), without_root(&plan.path).len(), false),
@@ -48,6 +55,16 @@ fn redirect_by_script(root: &mut JsonMap, plan: &ApiPlan, location: &Location) -
         "port": location.port.unwrap_or_default(), "path": path, "skip": skip, "whole": is_whole,
     });
     add_script(root, SCRIPT, data)
+}
+
+/// Builds the rule that turns the script's error into the redirect. No middleware edits the headers of an error.
+fn build_answer(plan: &ApiPlan, status: u16) -> Value {
+    let edits = plan.operations.values().map(|one| &one.response_headers);
+    let mut headers = JsonMap::from_iter([("Content-Type".to_owned(), "text/plain; charset=utf-8".into())]);
+    for (name, value) in edits.flat_map(|edit| edit.set.iter().chain(&edit.add)) {
+        headers.insert(name.clone(), value.as_str().into());
+    }
+    json!({"match": {"messagePattern": "^ $"}, "response": {"statusCode": status, "body": " ", "headers": headers}})
 }
 
 /// Rewrites to `/rw/path?query` as one path, or else to `/rw?/path`. Tyk decodes that path, so a query with `%` cannot go

@@ -13,7 +13,7 @@ use super::support::*;
 fn a_whole_document() {
     let mut plan = plan();
     plan.host = Some("*.example.com".to_owned());
-    plan.tags = vec!["edge".to_owned()];
+    plan.tags = ["edge".to_owned()].into();
     plan.operations = methods(
         &[Method::Get, Method::Post],
         &request(&[("X-Env", "prod")], &["X-Debug"]),
@@ -26,7 +26,7 @@ fn a_whole_document() {
 fn the_example_of_the_docs_is_what_is_made() {
     let mut plan = plan();
     plan.host = Some("shop.example.com".to_owned());
-    plan.tags = vec!["edge".to_owned()];
+    plan.tags = ["edge".to_owned()].into();
     plan.connection = connection("");
     plan.operations = methods(&[Method::Get], &request(&[("X-Env", "prod")], &[]));
     let made = serde_json::to_string_pretty(&api(&plan).document).unwrap();
@@ -129,7 +129,7 @@ fn without_a_hostname_no_certificate_is_attached() {
 #[test]
 fn gateway_tags_are_those_of_the_data_plane() {
     let mut plan = plan();
-    plan.tags = vec!["edge".to_owned(), "eu".to_owned()];
+    plan.tags = ["edge".to_owned(), "eu".to_owned()].into();
     assert_eq!(
         extension(&plan, "/server/gatewayTags"),
         json!({"enabled": true, "tags": ["edge", "eu"]})

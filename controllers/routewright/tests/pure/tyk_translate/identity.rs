@@ -47,7 +47,7 @@ fn the_id_derives_from_route_path_gateway_and_hostname() {
 fn the_id_derives_from_nothing_else() {
     let base = plan();
     let mut other = plan();
-    other.tags = vec!["edge".to_owned()];
+    other.tags = ["edge".to_owned()].into();
     other.targets = vec![unresolved(1)];
     other.prefix = Some("/new".to_owned());
     other.operations = methods(&[Method::Get], &request(&[("X-A", "1")], &[]));

@@ -7,5 +7,6 @@ mod filters;
 mod identity;
 mod manifests;
 mod methods;
+mod observed;
 mod properties;
 mod support;

@@ -110,7 +110,7 @@ fn plan() -> impl Strategy<Value = ApiPlan> {
         .prop_map(|(host, path, tags, targets, prefix, operations)| ApiPlan {
             host,
             path,
-            tags,
+            tags: tags.into(),
             targets,
             prefix,
             operations: operations.into(),
@@ -127,7 +127,7 @@ fn a_plain_plan_is_certain_and_one_that_may_be_refused_is_not() {
         (|plan| plan.operations.clear()) as fn(&mut ApiPlan),
         |plan| plan.path = "/$secret_env.X".to_owned(),
         |plan| plan.prefix = Some("/env://X".to_owned()),
-        |plan| plan.tags = vec!["$tyk_context.x".to_owned()],
+        |plan| plan.tags = ["$tyk_context.x".to_owned()].into(),
         |plan| plan.operations = support::every_method(&support::request(&[("X-A", "$kv{x}")], &[])),
         |plan| {
             plan.operations
@@ -478,7 +478,7 @@ fn every_token_is_refused_in_every_value() {
     let places: [(&str, Put); 9] = [
         ("host", |plan, value| plan.host = Some(value)),
         ("path", |plan, value| plan.path = format!("/{value}")),
-        ("tag", |plan, value| plan.tags = vec![value]),
+        ("tag", |plan, value| plan.tags = [value].into()),
         ("backend", |plan, value| {
             plan.targets = vec![Target {
                 authority: Some(value),

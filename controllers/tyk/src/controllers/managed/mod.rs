@@ -21,6 +21,7 @@ mod redis_run;
 mod redis_tests;
 mod scale;
 mod service;
+mod telemetry;
 mod variables;
 mod workloads;
 

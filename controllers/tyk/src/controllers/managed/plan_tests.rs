@@ -495,3 +495,41 @@ fn only_a_demand_for_client_certificates_or_a_lost_store_in_use_replaces_the_pod
     assert_ne!(template(&[], true, "first"), template(&[], true, "second"));
     assert_ne!(template(&[], false, "first"), template(&[443], false, "first"));
 }
+
+fn list_telemetry(telemetry: &Value) -> serde_json::Map<String, Value> {
+    let pod = plan_pod(json!({"telemetry": telemetry}), "Deployment public-tyk");
+    let env = pod["containers"][0]["env"].as_array().unwrap().iter();
+    let pairs = env.map(|one| (one["name"].as_str().unwrap().to_owned(), one["value"].clone()));
+    pairs
+        .filter(|(name, _)| name.contains("OPENTELEMETRY") || name.starts_with("OTEL_"))
+        .collect()
+}
+
+#[test]
+fn an_endpoint_enables_metrics_and_a_percentage_adds_traces() {
+    assert!(list_telemetry(&json!({"tracePercent": 100})).is_empty());
+    let measured = list_telemetry(&json!({"endpoint": "https://collector/otlp/"}));
+    assert_eq!(measured["OTEL_EXPORTER_OTLP_ENDPOINT"], "https://collector/otlp");
+    assert_eq!(measured["TYK_GW_OPENTELEMETRY_METRICS_TLS_ENABLE"], "true");
+    assert!(!measured.keys().any(|name| name.contains("TRACES")));
+    let traced = list_telemetry(&json!({"endpoint": "http://collector", "tracePercent": 5}));
+    assert_eq!(traced["TYK_GW_OPENTELEMETRY_TRACES_SAMPLING_RATE"], "0.05");
+    assert_eq!(traced["TYK_GW_OPENTELEMETRY_TRACES_TLS_ENABLE"], "false");
+}
+
+/// `UPDATE_GOLDEN=1` writes the file.
+#[test]
+fn the_benchmark_has_the_variables_of_a_pod_with_metrics() {
+    let file = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../e2e/src/bench/tyk/requests/metrics.json"
+    );
+    let wanted = format!(
+        "{:#}\n",
+        Value::Object(list_telemetry(&json!({"endpoint": "http://receiver"})))
+    );
+    if std::env::var_os("UPDATE_GOLDEN").is_some() {
+        std::fs::write(file, &wanted).unwrap();
+    }
+    assert_eq!(std::fs::read_to_string(file).unwrap(), wanted);
+}

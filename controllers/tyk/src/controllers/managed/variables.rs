@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use super::{
     credentials::REDIS_KEY,
     metadata::{Names, REDIS_PORT},
+    telemetry,
 };
 use crate::{
     managed::{AUTH_KEY, CONTROL_PORT, MAIN_PORT},
@@ -88,6 +89,8 @@ pub(super) fn list_variables(names: &Names, plane: &ManagedPlane) -> Vec<Value> 
             .logs_requests
             .map(|is_on| set("ACCESSLOGS_ENABLED", is_on)),
     );
+    let of_telemetry = telemetry::list_variables(&settings.telemetry, &names.tyk).into_iter();
+    variables.extend(of_telemetry.map(|(name, value)| json!({"name": name, "value": value})));
     let max_bytes = settings.max_request_bytes;
     variables.extend(max_bytes.map(|bytes| set("HTTPSERVEROPTIONS_MAXREQUESTBODYSIZE", bytes)));
     if settings.authorities.is_some() {

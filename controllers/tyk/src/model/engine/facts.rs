@@ -23,6 +23,7 @@ use crate::{
         gateway::AllowedNamespaces,
         managed::ManagedSettings,
     },
+    observation::ObservationLevel,
     verdict::{
         BaseDocument, CertificateUse, ClassVerdict, Connection, DefinitionVerdict, GatewayVerdict, Notice,
         PolicyVerdict, RouteVerdict,
@@ -118,6 +119,7 @@ pub(in crate::model) struct GatewayFacts {
     pub(in crate::model) site: Option<Arc<str>>,
     /// Segment tags.
     pub(in crate::model) tags: Arc<[String]>,
+    pub(in crate::model) observation: ObservationLevel,
     pub(in crate::model) abilities: Abilities,
     /// Tyk's main port serves none of the listeners: a listener without `tyk_port` has no port in Tyk.
     pub(in crate::model) has_own_ports: bool,

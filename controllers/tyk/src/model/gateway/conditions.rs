@@ -95,6 +95,7 @@ pub(in crate::model) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &Cla
             hold,
             keeps_accepted: class.keeps_accepted,
             tags: plane.and_then(|plane| plane.tags).unwrap_or_default().1.into(),
+            observation: managed::find_observation(class, own),
             abilities: class.abilities,
             has_own_ports: own_plane.is_some() || entry.is_some_and(|entry| !entry.ports.is_empty()),
             allows_pause: gateway.allows_pause,

@@ -18,6 +18,7 @@ use crate::{
         },
     },
     objects::{Gateway, Key, Kind, OperatorContext, managed::ManagedSettings},
+    observation::ObservationLevel,
     verdict::{Connection, ManagedPlane, PlaneDemand},
 };
 
@@ -144,6 +145,24 @@ fn find_overrides<'a>(class: &ClassFacts, own: Option<&'a OperatorContext>) -> O
     own.filter(|own| class.managed.is_some() && class.context.as_ref() != Some(&own.key))
 }
 
+/// Returns the settings of a Gateway's data plane; `None` unless its class is managed.
+fn merge_settings(class: &ClassFacts, own: Option<&OperatorContext>) -> Option<Arc<ManagedSettings>> {
+    let settings = class.managed.as_ref()?;
+    let overrides = find_overrides(class, own).and_then(|own| own.managed.as_ref());
+    Some(overrides.map_or_else(
+        || Arc::clone(settings),
+        |own| Arc::new(settings.override_with(own)),
+    ))
+}
+
+/// Returns how closely a Gateway's requests are observed.
+pub(in crate::model) fn find_observation(
+    class: &ClassFacts,
+    own: Option<&OperatorContext>,
+) -> ObservationLevel {
+    merge_settings(class, own).map_or(ObservationLevel::None, |settings| settings.choose_observation())
+}
+
 /// Refuses a Gateway's own context with a mistake in `spec.managed.service`. The class's Service might admit more clients.
 pub(in crate::model) fn check_overrides<'a>(
     class: &ClassFacts,
@@ -193,7 +212,7 @@ pub(in crate::model) fn find_demand(
     is_refused: bool,
     listeners: &[ListenerFacts],
 ) -> PlaneDemand {
-    let Some(settings) = &class.managed else {
+    let Some(settings) = merge_settings(class, own) else {
         let is_unclear = view.settings.manages_data_planes && class.connection.is_err();
         return match is_unclear {
             true => PlaneDemand::Keep,
@@ -205,10 +224,7 @@ pub(in crate::model) fn find_demand(
     let own = find_overrides(class, own);
     let plane = ManagedPlane {
         class: gateway.class.clone(),
-        settings: match own.and_then(|own| own.managed.as_ref()) {
-            Some(overrides) => Arc::new(settings.override_with(overrides)),
-            None => Arc::clone(settings),
-        },
+        settings,
         ignored: own.and_then(describe_ignored),
         infrastructure: gateway.infrastructure.as_deref().cloned().unwrap_or_default(),
         ports: ports.collect(),

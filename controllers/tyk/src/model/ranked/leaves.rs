@@ -14,6 +14,7 @@ use crate::{
     digest::hash_fields,
     model::route::weights,
     objects::{route::Method, text::trim_path},
+    observation::{ObservationLevel, SPAN_TEXT},
     ranked::{
         Entrance, Forwarder, Leaf, Preflights, PublicEntrance, RankedApi, Role, Scopes, Transport, Way,
     },
@@ -303,7 +304,13 @@ fn name_hop(member: &GroupMember<'_>, hop: &Hop) -> String {
 fn locate_hop(key: &str, frame: &ApiPlan) -> String {
     let id = identity_of(&frame.route, &frame.gateway, frame.host.as_deref(), key);
     let digest = hash_fields([frame.connection.fingerprint.0.as_str(), &id], DIGEST_BYTES);
-    format!("/rw-{digest}")
+    // The URL of a hop behind a rewritten host has no port that could be padded.
+    let width = if frame.observation == ObservationLevel::Traced {
+        SPAN_TEXT
+    } else {
+        0
+    };
+    format!("/rw-{digest:0>width$}")
 }
 
 /// Plans a leaf that nothing leads to, for a backend without weight. A key for all ids of the route then survives a new weight.

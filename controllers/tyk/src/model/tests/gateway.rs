@@ -464,7 +464,7 @@ fn the_gateways_own_context_overrides_the_data_plane_only() {
     let world = own_context(|own| own.env = Some(env("ce", "http://elsewhere:8080")));
     let api = &world.route("r").apis[0];
     // then the tags are its own, the Service and the connection those of the class
-    assert_eq!(api.tags, ["blue"]);
+    assert_eq!(*api.tags, ["blue"]);
     assert_eq!(api.connection.url, "http://dashboard.tyk.svc:3000");
     assert_eq!(world.edge().addresses, [("IPAddress", "10.0.0.1".into())]);
     // and so they are when the context's unused connection does not decode
@@ -473,14 +473,14 @@ fn the_gateways_own_context_overrides_the_data_plane_only() {
             .push(Problem::new("spec.env.org", "must not hold \"$secret_\""));
     });
     assert_eq!(accepted(&world), "True Accepted");
-    assert_eq!(world.route("r").apis[0].tags, ["blue"]);
+    assert_eq!(*world.route("r").apis[0].tags, ["blue"]);
     // and one that sets the Service keeps the tags of the class
     let world = own_context(|own| {
         let plane = own.data_plane.as_mut().unwrap();
         plane.tags = None;
         plane.service_ref = Some(("web".into(), Some("shop".into())));
     });
-    assert_eq!(world.route("r").apis[0].tags, ["edge"]);
+    assert_eq!(*world.route("r").apis[0].tags, ["edge"]);
 }
 
 /// A message names the object that the user has to correct.

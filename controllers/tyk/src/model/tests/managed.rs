@@ -8,8 +8,9 @@ use crate::{
     extension::Extensions,
     model::Model,
     objects::{Gateway, Kind, OperatorContext, Secret, managed::ReportedReadiness},
+    observation::ObservationLevel,
     translate::identity,
-    verdict::{ManagedPlane, PlaneDemand},
+    verdict::{Disposition, ManagedPlane, PlaneDemand},
 };
 
 fn context_with(name: &str, spec: Value) -> OperatorContext {
@@ -331,4 +332,62 @@ fn a_mistake_in_the_service_of_a_gateway_never_gives_it_that_of_the_class() {
             "{why}"
         );
     }
+}
+
+fn observe(class: &Value, own: Value) -> Vec<ObservationLevel> {
+    let world = with_contexts(class, own, "own").with(route("shop", &["shop.test"]));
+    let mut found: Vec<ObservationLevel> = world
+        .route("shop")
+        .apis
+        .iter()
+        .map(|plan| plan.observation)
+        .collect();
+    found.dedup();
+    found
+}
+
+#[test]
+fn the_settings_of_class_and_gateway_decide_how_closely_routes_are_observed() {
+    let measured = json!({"telemetry": {"endpoint": "http://collector:4318"}});
+    let percent = json!({"telemetry": {"tracePercent": 5}});
+    for (class, own, wanted) in [
+        (json!({}), json!({}), ObservationLevel::None),
+        (json!({}), percent.clone(), ObservationLevel::None),
+        (json!({"accessLogs": true}), json!({}), ObservationLevel::Logged),
+        (json!({}), measured.clone(), ObservationLevel::Measured),
+        (measured.clone(), percent, ObservationLevel::Traced),
+        (
+            measured.clone(),
+            json!({"telemetry": {"endpoint": ""}}),
+            ObservationLevel::None,
+        ),
+        (
+            measured,
+            json!({"telemetry": {"endpoint": "collector:4317"}}),
+            ObservationLevel::Measured,
+        ),
+    ] {
+        assert_eq!(observe(&class, own.clone()), [wanted], "{class} {own}");
+    }
+}
+
+#[test]
+fn an_invalid_endpoint_is_named_without_its_text_and_takes_nothing_offline() {
+    let invalid = json!({"telemetry": {"endpoint": "http://user:hunter2@collector"}});
+    let check = |message: &str| {
+        assert!(
+            message.contains("spec.managed.telemetry.endpoint: must be the base URL"),
+            "{message}"
+        );
+        assert!(!message.contains("hunter2"), "{message}");
+    };
+    let of_gateway = with_contexts(&json!({}), invalid.clone(), "own");
+    check(find_plane(&of_gateway).ignored.as_deref().unwrap());
+    let of_class = with_contexts(&invalid, json!({}), "own").with(route("shop", &["shop.test"]));
+    check(message(&of_class.0.class("tyk").unwrap().conditions, "Accepted"));
+    assert_eq!(of_class.edge().demand, PlaneDemand::Keep);
+    assert_eq!(
+        of_class.route("shop").gateways[&key("infra", "edge")],
+        Disposition::Keep
+    );
 }

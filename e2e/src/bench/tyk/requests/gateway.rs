@@ -1,5 +1,6 @@
 //! A Tyk Gateway with its own Redis on loopback, for one set of documents. Both end when the value is dropped.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
@@ -59,6 +60,7 @@ impl Gateway {
         templates: &Path,
         folder: &Path,
         documents: &[Value],
+        variables: &BTreeMap<String, String>,
     ) -> Result<Self> {
         let _ = fs::remove_dir_all(folder);
         for name in ["apps", "policies"] {
@@ -91,7 +93,7 @@ impl Gateway {
             ["--conf", "tyk.json"],
         );
         // Variables of the gateway that surround the benchmark must not change it.
-        tyk.env_clear();
+        tyk.env_clear().envs(variables);
         let gateway = Self {
             address,
             tyk: Running::start(tyk, folder, "gateway.log")?,

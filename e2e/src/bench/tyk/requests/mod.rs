@@ -5,6 +5,7 @@ mod load;
 mod rows;
 mod tokens;
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use serde::Serialize;
@@ -53,8 +54,9 @@ pub(super) fn run(counts: &[usize]) -> Result<PathBuf> {
         Ok(_) => return Err(Error::other(format!("{SECONDS} must be a whole number above 0"))),
     };
     let (operator, folder, backend) = (operator::binary()?, folder()?, Backend::start()?);
-    let start =
-        |name: &str, documents: &[_]| Gateway::start(&program, &templates, &folder.join(name), documents);
+    let start = |name: &str, documents: &[_], variables: &_| {
+        Gateway::start(&program, &templates, &folder.join(name), documents, variables)
+    };
     let (issuer, part) = (Issuer::start()?, read_variable(ROWS).unwrap_or_default());
     let is_chosen = |row: &&Row| row.name.contains(&part);
     let setups = Setup::ALL
@@ -69,9 +71,14 @@ pub(super) fn run(counts: &[usize]) -> Result<PathBuf> {
         for setup in &setups {
             let tokens = setup.takes_tokens().then_some(&issuer);
             // A gateway of its own, because every loaded API slows Tyk's search for the others.
-            let baseline = start("tyk-baseline", &rows::write_by_hand(routes, backend.port, tokens))?;
+            let unchanged = if setup.measures_setting() {
+                Setup::Managed.translate(&operator, routes, backend.port, &issuer)?
+            } else {
+                rows::write_by_hand(routes, backend.port, tokens)
+            };
+            let baseline = start("tyk-baseline", &unchanged, &BTreeMap::new())?;
             let documents = setup.translate(&operator, routes, backend.port, &issuer)?;
-            let gateway = start("tyk-routes", &documents)?;
+            let gateway = start("tyk-routes", &documents, &setup.list_variables(backend.port[1])?)?;
             for row in setup.rows().iter().filter(is_chosen) {
                 say(format!("{routes} routes: {}", row.name));
                 let header = tokens.map_or(row.header, |issuer| issuer.header);
@@ -116,9 +123,10 @@ fn measure_row(
 }
 
 fn format_table(all: &[Figures]) -> String {
-    let mut table = "| routes | kind of route | APIs | CPU per request | × hand-written | requests a second | × hand-written |\n\
+    let mut table =
+        "| routes | kind of route | APIs | CPU per request | × baseline | requests a second | × baseline |\n\
                      |---|---|---|---|---|---|---|\n"
-        .to_owned();
+            .to_owned();
     for Figures {
         row,
         routes,

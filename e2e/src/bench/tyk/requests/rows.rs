@@ -1,5 +1,6 @@
 //! The measured kinds of routes: their manifests, their requests, and the hand-written APIs that they are compared with.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde_json::{Value, json};
@@ -12,6 +13,9 @@ use crate::base::sh;
 const STABLE: usize = 0;
 const CANARY: usize = 1;
 const ORIGIN: &str = "https://page.test";
+/// The variables of a managed Pod that sends metrics to [`RECEIVER`]. A test of the operator keeps the file up to date.
+const METRICS: &str = include_str!("metrics.json");
+const RECEIVER: &str = "http://receiver";
 
 /// One line of the table: the request that each host gets.
 #[derive(Clone, Copy)]
@@ -57,6 +61,12 @@ pub(super) enum Setup {
     /// An AuthenticationFilter for JWTs, without extensions.
     DefaultTokens,
     Tokens,
+    /// This and the next ones have plain routes on a managed Gateway, and differ from `Managed` in one setting.
+    ConnectionAge,
+    NoKeepAlive,
+    Metrics,
+    /// The baseline of those three; no row of its own.
+    Managed,
 }
 
 pub(super) fn name_host(n: usize) -> String {
@@ -78,10 +88,8 @@ fn build_route(namespace: &str, n: usize, rules: Value) -> Value {
 }
 
 /// Builds the class, the Gateway, and the Services `b0` and `b1` of both teams.
-fn list_platform(ports: [u16; 2]) -> Vec<Value> {
+fn list_platform(context: Value, ports: [u16; 2]) -> Vec<Value> {
     let api = "gateway.networking.k8s.io/v1";
-    let context = json!({"env": {"mode": "ce", "url": "http://tyk.infra:8080", "auth": "unused"},
-                         "dataPlane": {"serviceRef": {"name": "tyk"}}, "gateway": {"rawHeaderNames": true}});
     let parameters =
         json!({"group": "tyk.tyk.io", "kind": "OperatorContext", "namespace": "infra", "name": "tyk"});
     let listener = json!({"name": "http", "port": 80, "protocol": "HTTP", "allowedRoutes": {"namespaces": {"from": "All"}}});
@@ -142,7 +150,7 @@ fn build_definition(n: usize) -> [Value; 2] {
 }
 
 impl Setup {
-    pub(super) const ALL: [Self; 10] = [
+    pub(super) const ALL: [Self; 13] = [
         Self::Default,
         Self::LiteralHosts,
         Self::Plain,
@@ -153,7 +161,39 @@ impl Setup {
         Self::Neighbour,
         Self::DefaultTokens,
         Self::Tokens,
+        Self::ConnectionAge,
+        Self::NoKeepAlive,
+        Self::Metrics,
     ];
+
+    /// Whether the baseline has the same routes without the setting, in place of hand-written APIs.
+    pub(super) fn measures_setting(self) -> bool {
+        matches!(self, Self::ConnectionAge | Self::NoKeepAlive | Self::Metrics)
+    }
+
+    /// Lists the variables of the measured gateway. The backend on `port` takes the metrics.
+    pub(super) fn list_variables(self, port: u16) -> Result<BTreeMap<String, String>> {
+        let set = |name: &str, value: &str| Ok([(name.to_owned(), value.to_owned())].into());
+        match self {
+            Self::ConnectionAge => set("TYK_GW_MAXCONNTIME", "5"),
+            Self::NoKeepAlive => set("TYK_GW_PROXYCLOSECONNECTIONS", "true"),
+            Self::Metrics => {
+                serde_json::from_str(&METRICS.replace(RECEIVER, &format!("http://127.0.0.1:{port}")))
+                    .map_err(|e| Error::other(format!("metrics.json: {e}")))
+            }
+            _ => Ok(BTreeMap::new()),
+        }
+    }
+
+    /// Returns the spec of the class's OperatorContext.
+    fn describe_context(self) -> Value {
+        match self {
+            Self::Metrics => json!({"managed": {"telemetry": {"endpoint": RECEIVER}}}),
+            Self::ConnectionAge | Self::NoKeepAlive | Self::Managed => json!({"managed": {}}),
+            _ => json!({"env": {"mode": "ce", "url": "http://tyk.infra:8080", "auth": "unused"},
+                        "dataPlane": {"serviceRef": {"name": "tyk"}}, "gateway": {"rawHeaderNames": true}}),
+        }
+    }
 
     pub(super) fn takes_tokens(self) -> bool {
         matches!(self, Self::DefaultTokens | Self::Tokens)
@@ -187,6 +227,10 @@ impl Setup {
             Self::Definition => const { &[build_row("attached definition")] },
             Self::DefaultTokens => const { &[build_row("JWT filter, no extensions")] },
             Self::Tokens => const { &[build_row("JWT filter")] },
+            Self::ConnectionAge => const { &[build_row("setting: connection age")] },
+            Self::NoKeepAlive => const { &[build_row("setting: a connection for each request")] },
+            Self::Metrics => const { &[build_row("setting: metrics")] },
+            Self::Managed => &[],
             Self::Rewrite => const { &[build_row("prefix rewrite")] },
             Self::Neighbour => {
                 const {
@@ -210,7 +254,13 @@ impl Setup {
                                "backendRefs": [{"name": "b1", "port": canary}]});
         let own = |rules| build_route("shop", n, rules);
         match self {
-            Self::Default | Self::LiteralHosts | Self::Plain => vec![own(json!([plain]))],
+            Self::Default
+            | Self::LiteralHosts
+            | Self::Plain
+            | Self::ConnectionAge
+            | Self::NoKeepAlive
+            | Self::Metrics
+            | Self::Managed => vec![own(json!([plain]))],
             Self::Header => vec![own(json!([by_header, plain]))],
             Self::Cors => {
                 let filter = json!({"type": "CORS", "cors": {"allowOrigins": [ORIGIN], "allowMethods": ["GET", "PUT"]}});
@@ -257,7 +307,7 @@ impl Setup {
         ports: [u16; 2],
         issuer: &Issuer,
     ) -> Result<Vec<Value>> {
-        let mut objects = list_platform(ports);
+        let mut objects = list_platform(self.describe_context(), ports);
         objects.extend((0..routes).flat_map(|n| self.list_objects(n, ports, issuer)));
         let mut command = sh::command(operator, ["translate", "-o", "json", "-f", "-"]);
         let extensions = match self {
@@ -275,11 +325,20 @@ impl Setup {
             .parse()
             .map_err(|e| Error::other(format!("translate printed no JSON: {e}")))?;
         let list = |name: &str| printed.get(name).and_then(Value::as_array).into_iter().flatten();
-        let apis = list("apis").filter_map(|api| api.get("document").cloned());
+        let apis = list("apis").filter_map(|api| api.get("document").cloned().map(move_to_main_port));
         Ok(apis
             .chain(list("policies").map(|policy| json!({POLICY: policy})))
             .collect())
     }
+}
+
+/// The listener of a managed Gateway has a fixed port, and two gateways run at once.
+fn move_to_main_port(mut document: Value) -> Value {
+    if let Some(Value::Object(server)) = document.pointer_mut("/x-tyk-api-gateway/server") {
+        server.remove("port");
+        server.remove("protocol");
+    }
+    document
 }
 
 /// Builds one API for each host, with no middleware but the checks of an `issuer`'s tokens.

@@ -14,6 +14,7 @@ mod chart;
 mod cluster;
 mod conformance;
 mod conformance_extensions;
+mod contests;
 mod contract;
 mod diagnose;
 mod disturbed;

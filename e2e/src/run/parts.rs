@@ -104,6 +104,7 @@ pub(super) static PARTS: [SuitePart; 16] = [
     SuitePart { name: "websites", about: "exposure with Contour and on Kubernetes 1.33, a real site, and `translate` beside an API server", members: Members::Rows(&[
         scenarios("contract::"),
         scenarios("real_site::"),
+        scenarios("contests::"),
         scenarios("traffic::"),
         scenarios("exposure::"),
         scenarios("verdicts::"),

@@ -81,6 +81,12 @@ pub enum Blocked {
         "status.globalAlias holds no alias of the bucket: the bucket or its alias is lost, see the condition Ready"
     )]
     AliasLost,
+    /// Another namespace has this hostname. The message names none, because any hostname can be tried.
+    #[error(
+        "spec.websiteExposure: another namespace has the hostname {0} on the same Gateway or IngressClass: choose another \
+         hostname, or wait until that one is given up"
+    )]
+    HostnameTaken(String),
 }
 
 /// The effect of a block on the condition `WebsiteExposed`.
@@ -143,6 +149,10 @@ impl Blocked {
             Self::AliasTaken | Self::AliasLost => {
                 let condition = Condition::False(Reason::WaitingForAlias);
                 (condition, Child::Removed, Status::TypeAndName, Some(SHORT_RETRY))
+            }
+            Self::HostnameTaken(_) => {
+                let condition = Condition::False(Reason::HostnameTaken);
+                (condition, Child::Kept, Status::Kept, Some(LONG_RETRY))
             }
             Self::WebsiteOff | Self::WebApiOff { .. } => {
                 (failed, Child::Removed, Status::TypeOnly, Some(LONG_RETRY))

@@ -42,7 +42,7 @@ impl ExposureCaches {
         }
     }
 
-    fn children(&self, kind: ExposureKind) -> &Handle<Child> {
+    pub(super) fn children(&self, kind: ExposureKind) -> &Handle<Child> {
         match kind {
             ExposureKind::Ingress => &self.ingresses,
             ExposureKind::HttpRoute => &self.routes,

@@ -24,6 +24,18 @@ pub enum IngressClasses {
     Known(Vec<KnownClass>),
 }
 
+impl IngressClasses {
+    /// Returns the class that the API server gives an Ingress without one, if that is known.
+    pub(super) fn find_default(&self) -> Option<&str> {
+        let Self::Known(all) = self else { return None };
+        let mut defaults = all.iter().filter(|class| class.default);
+        defaults
+            .next()
+            .filter(|_| defaults.next().is_none())
+            .map(|class| class.name.as_str())
+    }
+}
+
 /// One IngressClass.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KnownClass {

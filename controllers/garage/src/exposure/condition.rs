@@ -36,6 +36,8 @@ reconcile_kit::named_enum! {
         NotReady,
         /// Garage has not recorded the bucket's alias yet.
         WaitingForAlias,
+        /// Another namespace has a hostname on the same Gateway or IngressClass.
+        HostnameTaken,
         /// An Ingress is wanted and `--enable-ingress` is off.
         IngressDisabled,
         /// An HTTPRoute is wanted and `--enable-gateway-api` is off or the Gateway API is not served.

@@ -12,15 +12,18 @@ use routewright_crds::GarageBucket;
 use super::{
     ExposureKind,
     alias_use::is_managed,
+    blocked::Blocked,
     caches::{ExposureCaches, on_class, status_matters},
     child::ChildRef,
+    claims::{ClaimAnswer, HostClaims},
     condition::CONTRACT,
     ingress::read_addresses,
     lookup::ExposureFacts,
     metrics::count_exposures,
     pace::AddressPace,
-    plan::{ExposurePlan, Reach, plan},
+    plan::{ExposurePlan, Reach, plan, plan_blocked},
     selection::Selection,
+    sharing::SharedHostname,
     status,
 };
 use crate::facts::{Bucket, alias::AliasUsers, caches::Caches, triggers::watch_facts};
@@ -66,6 +69,8 @@ pub struct ExposureController<E> {
     is_enabled: bool,
     presence: Arc<dyn PresenceSnapshot>,
     pace: AddressPace,
+    /// `None` if no cache of children feeds them.
+    claims: Option<HostClaims>,
     exposer: PhantomData<fn() -> E>,
 }
 
@@ -82,8 +87,45 @@ impl<E: Exposer> ExposureController<E> {
             is_enabled,
             presence,
             pace,
+            claims: None,
             exposer: PhantomData,
         }
+    }
+
+    /// Blocks an exposure with a hostname of another namespace, and notes the hostnames that both already serve.
+    fn claim_hostnames(&self, bucket: &Bucket, plan: &mut Plan<ExposurePlan>) -> Result<(), ReconcileError> {
+        let (
+            Some(claims),
+            Verdict::Planned(ExposurePlan::Exposed {
+                resolved,
+                classes,
+                shared,
+                ..
+            }),
+        ) = (&self.claims, &mut plan.verdict)
+        else {
+            return Ok(());
+        };
+        match claims.claim(resolved, classes)? {
+            ClaimAnswer::Granted(mut with_rival) => {
+                with_rival.retain(|hostname| shared.iter().all(|known| known.hostname != *hostname));
+                shared.extend(with_rival.into_iter().map(|hostname| SharedHostname {
+                    hostname: hostname.to_owned(),
+                    ..SharedHostname::default()
+                }));
+            }
+            ClaimAnswer::Taken { hostname, free_in } => {
+                let blocked = Blocked::HostnameTaken(hostname.to_owned());
+                *plan = plan_blocked(
+                    bucket,
+                    ChildRef::new(E::KIND, bucket),
+                    blocked,
+                    self.facts.as_ref(),
+                )?;
+                plan.requeue = free_in;
+            }
+        }
+        Ok(())
     }
 
     /// Delays load-balancer addresses that change too fast.
@@ -119,6 +161,7 @@ impl<E: Exposer> Controller for ExposureController<E> {
             ApiState::Unknown => Reach::Unknown,
         };
         let mut plan = plan(E::KIND, &request.object, reach, self.facts.as_ref())?;
+        self.claim_hostnames(&request.object, &mut plan)?;
         if E::KIND == ExposureKind::Ingress {
             self.hold_addresses(&request.object, &mut plan);
         }
@@ -169,9 +212,7 @@ pub(crate) fn view_children(context: &Context, caches: &Caches) -> Box<dyn Alias
 }
 
 fn register_kind<E: Exposer>(operator: Operator, own: &Arc<ExposureCaches>, is_enabled: bool) -> Operator {
-    let context = operator.context();
-    let pace = AddressPace(context.per_object::<ExposureController<E>, _>());
-    let controller = ExposureController::<E>::new(own.clone(), is_enabled, Arc::new(context.presence), pace);
+    let (operator, controller) = build_controller::<E>(operator, own, is_enabled);
     let builder = operator.controller(controller).feature(E::FEATURE, is_enabled);
     let on_class = on_class(&own.garage, builder.queue());
     let watches_classes = E::KIND == ExposureKind::Ingress && own.watches_classes;
@@ -181,4 +222,24 @@ fn register_kind<E: Exposer>(operator: Operator, own: &Arc<ExposureCaches>, is_e
         .when(is_enabled, |c| c.owns_kind(E::KIND.api(), |_, _| true))
         .when(watches_classes, |c| c.watches_cache(&own.classes, on_class));
     watch_facts(builder, &own.garage).status(CONTRACT)
+}
+
+/// Returns the controller, and the operator with the listener that keeps the controller's claims.
+fn build_controller<E: Exposer>(
+    operator: Operator,
+    own: &Arc<ExposureCaches>,
+    is_enabled: bool,
+) -> (Operator, ExposureController<E>) {
+    let (context, claims) = (operator.context(), HostClaims::default());
+    let follow = claims.follow(
+        E::KIND,
+        own.garage.buckets.clone(),
+        context.queue::<ExposureController<E>>(),
+    );
+    let pace = AddressPace(context.per_object::<ExposureController<E>, _>());
+    let controller = ExposureController {
+        claims: Some(claims),
+        ..ExposureController::new(own.clone(), is_enabled, Arc::new(context.presence), pace)
+    };
+    (operator.listens(own.children(E::KIND), follow), controller)
 }

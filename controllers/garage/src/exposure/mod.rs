@@ -7,12 +7,13 @@
 //! 3. `ingress` or `httproute` builds the child, and the framework applies it.
 //! 4. [`status`] reports on the live child, with the help of [`class`] and `readiness`.
 //!
-//! State lives in `caches`, `sharing`, `pace` and [`metrics`]; [`controllers`] joins it with the framework.
+//! State lives in `caches`, `claims`, `sharing`, `pace` and [`metrics`]; [`controllers`] joins it with the framework.
 
 mod alias_use;
 mod blocked;
 mod caches;
 mod child;
+mod claims;
 pub mod class;
 pub mod condition;
 pub mod controllers;

@@ -61,7 +61,7 @@ pub enum ExposurePlan {
         resolved: Box<Resolved>,
         /// The IngressClasses, by which the live Ingress is judged. Not asked for a route.
         classes: IngressClasses,
-        /// Hostnames of it that an older bucket exposes too.
+        /// Hostnames of it that another bucket exposes too.
         shared: Vec<SharedHostname>,
         /// Load-balancer addresses to show in place of the live ones, which changed too recently.
         held: Option<Vec<String>>,
@@ -174,7 +174,7 @@ fn remove_all(
     redirects.into_iter().fold(plan.with(removal), Plan::with)
 }
 
-fn plan_blocked(
+pub(super) fn plan_blocked(
     bucket: &Bucket,
     child: ChildRef<'_>,
     blocked: Blocked,

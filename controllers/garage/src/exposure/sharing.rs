@@ -40,11 +40,11 @@ impl IndexedBucket {
     }
 }
 
-/// A hostname that an older bucket exposes too.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// A hostname that another bucket exposes too.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SharedHostname {
     pub hostname: String,
-    /// Namespace of the older bucket.
+    /// Namespace of the older bucket; empty if only a child of another namespace is known.
     pub namespace: String,
     pub name: String,
 }
@@ -55,6 +55,8 @@ impl SharedHostname {
         let (hostname, there, name) = (&self.hostname, &self.namespace, &self.name);
         if there == namespace {
             format!("{hostname} is also exposed by GarageBucket {there}/{name}, which is older")
+        } else if there.is_empty() {
+            format!("{hostname} is also exposed by a GarageBucket of another namespace")
         } else {
             format!("{hostname} is also exposed by an older GarageBucket of another namespace")
         }

@@ -346,7 +346,7 @@ fn describe_finalizers(live: Option<&Child>) -> String {
     }
 }
 
-/// Adds that an older bucket exposes the same hostname: which of the two is served is the controller's choice. On the
+/// Adds that another bucket exposes the same hostname: which of the two is served is the controller's choice. On the
 /// condition too, so that it is seen for as long as it lasts, and the event is sent once however often the operator starts.
 fn note_shared(mut report: Report, shared: &[SharedHostname], namespace: &str) -> Report {
     let message = shared

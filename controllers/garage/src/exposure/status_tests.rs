@@ -675,6 +675,7 @@ fn reasons_are_spelled_as_published() {
         "Exposed",
         "NotReady",
         "WaitingForAlias",
+        "HostnameTaken",
         "IngressDisabled",
         "GatewayAPIUnavailable",
         "ReconcileFailed",

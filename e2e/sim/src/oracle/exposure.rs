@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::{
     Judgement,
     children::{self, Readiness},
-    hosts, rules, sites,
+    hosts, rivals, rules, sites,
     snapshot::{
         Flags, GARAGE, GATEWAY, NETWORKING, Object, World, at, either, list, selects, text, text_map, texts,
     },
@@ -355,7 +355,34 @@ fn judge_selected(
     match resolve(world, flags, bucket, kind) {
         Err(NotWanted::Skipped(reason)) => judgement.skip(reason),
         Err(NotWanted::Refused(rows)) => judge_refused(world, flags, bucket, kind, &rows, judgement),
-        Ok(wanted) => judge_wanted(world, flags, &wanted, judgement),
+        Ok(wanted) => judge_claimed(world, flags, &wanted, judgement),
+    }
+}
+
+/// Row "hostname taken". A bucket that serves a hostname together with another namespace says so.
+fn judge_claimed(world: &World<'_>, flags: &Flags, wanted: &Wanted<'_>, judgement: &mut Judgement) {
+    let (bucket, rivalry) = (wanted.bucket, rivals::find_rivalry(world, flags, wanted));
+    if !rivalry.taken.is_empty() {
+        let hostnames: Vec<&str> = rivalry.taken.iter().map(String::as_str).collect();
+        let row = Refusal::kept(Said::new("False", "HostnameTaken", &hostnames));
+        return judge_refused(world, flags, bucket, wanted.kind, &[row], judgement);
+    }
+    judge_wanted(world, flags, wanted, judgement);
+    let condition = bucket.condition(CONDITION).unwrap_or(&Value::Null);
+    let message = text(condition, "/message").unwrap_or_default();
+    for hostname in rivalry
+        .shared
+        .iter()
+        .filter(|_| text(condition, "/reason") != Some("ReconcileFailed"))
+    {
+        let warning = format!("{hostname} is also exposed by");
+        judgement.check(
+            "exposure.shared",
+            bucket,
+            message.contains(&warning),
+            &warning,
+            message,
+        );
     }
 }
 

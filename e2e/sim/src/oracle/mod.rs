@@ -21,6 +21,7 @@ pub mod buckets;
 pub mod children;
 pub mod exposure;
 pub mod hosts;
+mod rivals;
 pub mod rules;
 mod sites;
 pub mod snapshot;

@@ -74,6 +74,7 @@ const BUCKET_STEPS: &[StepRow] = &[
     ("DeletionUnconfirmed", "", Plain, "Wait a minute. If the object stays, restore the quorum of Garage's nodes, or set spec.deletionPolicy: Retain."),
     ("GarageUnavailable", "", Symptom, "Check that Garage runs and that the operator can reach its Admin API. Routewright retries."),
     ("WaitingForAlias", "", Symptom, "Wait until the bucket controller records status.globalAlias."),
+    ("HostnameTaken", "", Edit, "Choose another hostname. If this one is yours, ask an administrator who else exposes it."),
     ("IngressDisabled", "", Plain, "Upgrade the Helm release with --set ingress.enabled=true, or use spec.websiteExposure.gateway."),
     ("GatewayAPIUnavailable", "does not serve", Plain, "Install the Gateway API CRDs. The operator needs no restart."),
     ("GatewayAPIUnavailable", "", Plain, "Upgrade the Helm release with --set gatewayAPI.enabled=true, or use spec.websiteExposure.ingress."),

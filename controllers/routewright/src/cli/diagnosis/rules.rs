@@ -293,6 +293,15 @@ impl<'a> Ranking<'a> {
         self.candidates.iter().find(|one| one.obstacle.is_none())
     }
 
+    /// Returns a match of another route on the winner's Gateway that loses only by its age or name.
+    pub(super) fn find_equal(&self, winner: &Candidate<'_>) -> Option<&Candidate<'a>> {
+        self.candidates.iter().find(|one| {
+            one.obstacle.is_none()
+                && (one.rank, &one.approach.gateway) == (winner.rank, &winner.approach.gateway)
+                && one.route.key() != winner.route.key()
+        })
+    }
+
     /// Returns the match whose API takes the request from `winner` in a Tyk without extensions, and answers 404.
     pub(super) fn find_interceptor(
         &self,

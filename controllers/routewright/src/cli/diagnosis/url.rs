@@ -1,11 +1,13 @@
 //! Finds the route, Ingress or bucket that a URL leads to, and says which rules win and lose.
 
+use routewright_tyk::objects::Key;
 use serde_json::Value;
 
 use super::{
     bucket::find_owning_bucket,
     entrance::read_scheme,
     extensions::list_if_relevant,
+    gateway::is_tyk_class,
     ingress::find_longest_path,
     link::Link,
     request::Request,
@@ -52,8 +54,8 @@ fn list_hostnames(object: &Value) -> impl Iterator<Item = &str> {
     all.chain(rules).filter(|name| !name.is_empty())
 }
 
-/// Returns the Ingress with the closest host, and then with the longest path.
-fn find_ingress<'a>(ingresses: &'a [Value], request: &Request) -> Option<&'a Value> {
+/// Returns the Ingress with the closest host, and then with the longest path. Another one of its class may match equally.
+fn find_ingress<'a>(ingresses: &'a [Value], request: &Request) -> Option<Destination<'a>> {
     let rank_rule = |rule: &Value| {
         let host = request.rank_host(rule.text("host")).filter(|rank| *rank > 0)?;
         let path = find_longest_path(rule, request);
@@ -63,7 +65,42 @@ fn find_ingress<'a>(ingresses: &'a [Value], request: &Request) -> Option<&'a Val
         let best = ingress.items("spec.rules").iter().filter_map(rank_rule).max()?;
         Some((best, ingress))
     });
-    ranked.max_by_key(|(rank, _)| *rank).map(|(_, ingress)| ingress)
+    let (best, chosen) = ranked.clone().max_by_key(|(rank, _)| *rank)?;
+    let is_equal = |(rank, other): &((_, Option<_>), &Value)| {
+        let class = "spec.ingressClassName";
+        *rank == best
+            && rank.1.is_some()
+            && other.key() != chosen.key()
+            && other.at(class) == chosen.at(class)
+    };
+    let equal = ranked.clone().find(is_equal);
+    Some(Destination {
+        object: chosen,
+        links: Vec::from_iter(equal.map(|(_, other)| report_tie(&format!("GET {request}"), chosen, other))),
+        request: Some(request.clone()),
+    })
+}
+
+fn report_tie(subject: &str, chosen: &Value, other: &Value) -> Link {
+    let message = format!(
+        "{} and {} match equally, and their controller chooses; the links below follow the former",
+        chosen.title(),
+        other.title()
+    );
+    Link::warning(subject, "HostnameShared", message)
+        .with_remedy("Give one of the two another hostname or path.")
+}
+
+/// Whether Routewright is known to serve a Gateway. Not every controller prefers the older route, as Gateway API asks.
+fn is_own_gateway(snapshot: &Snapshot, key: &Key) -> bool {
+    let gateway = snapshot.get(kinds::GATEWAY, key);
+    let class = gateway.and_then(|one| {
+        snapshot.get(
+            kinds::GATEWAY_CLASS,
+            &Key::cluster(one.text("spec.gatewayClassName")),
+        )
+    });
+    class.is_ok_and(is_tyk_class)
 }
 
 /// Returns a bucket that wants the host. One that is not exposed has no hostnames yet, but its alias would begin them.
@@ -134,7 +171,11 @@ fn list_losers(ranking: &Ranking<'_>, winner: Option<&Candidate<'_>>) -> Vec<Lin
 }
 
 /// Returns the route that gets the request, or else the one that comes closest.
-fn choose_route<'a>(ranking: &Ranking<'a>, request: &Request) -> Option<Destination<'a>> {
+fn choose_route<'a>(
+    snapshot: &Snapshot,
+    ranking: &Ranking<'a>,
+    request: &Request,
+) -> Option<Destination<'a>> {
     let (winner, all) = (ranking.find_winner(), &ranking.candidates);
     let unserved = all
         .iter()
@@ -142,6 +183,10 @@ fn choose_route<'a>(ranking: &Ranking<'a>, request: &Request) -> Option<Destinat
     let chosen = winner.or(unserved).or(all.first())?;
     let is_call = chosen.route.text("kind") == kinds::GRPC_ROUTE.name;
     let subject = format!("{} {request}", if is_call { "POST" } else { "GET" });
+    let equal = winner.and_then(|winner| ranking.find_equal(winner));
+    let tie = equal
+        .filter(|_| !is_own_gateway(snapshot, &chosen.approach.gateway))
+        .map(|other| report_tie(&subject, chosen.route, other.route));
     let first = match (
         winner.map(|winner| ranking.find_interceptor(winner, request)),
         unserved,
@@ -183,7 +228,10 @@ fn choose_route<'a>(ranking: &Ranking<'a>, request: &Request) -> Option<Destinat
     }
     Some(Destination {
         object: chosen.route,
-        links: [vec![first], list_losers(ranking, winner)].concat(),
+        links: tie.map_or_else(
+            || [vec![first], list_losers(ranking, winner)].concat(),
+            |tie| vec![tie],
+        ),
         request: (winner.is_some() || is_call).then_some(sent),
     })
 }
@@ -226,10 +274,10 @@ pub(super) fn find_destination<'a>(
         links: Vec::new(),
         request: Some(request.clone()),
     };
-    let website = find_ingress(ingresses, request).or_else(|| find_bucket(buckets, request));
+    let website = find_ingress(ingresses, request).or_else(|| find_bucket(buckets, request).map(whole));
     let has_host = |route: &&Value| list_hostnames(route).any(|name| request.rank_host(name).is_some());
-    let found = (website.filter(|_| !is_named).map(whole))
-        .or_else(|| choose_route(&ranking, request))
+    let found = (website.filter(|_| !is_named))
+        .or_else(|| choose_route(snapshot, &ranking, request))
         .or_else(|| {
             Some(report_no_listener(
                 routes.iter().copied().find(has_host)?,

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
 use super::{
-    commands::condition,
+    commands::{accept_platform, add_route, condition},
     reasons::{build_healthy_cluster, set_listeners},
     terminal::Terminal,
 };
@@ -356,4 +356,49 @@ async fn a_website_needs_a_port_of_its_service_that_asks_for_no_credentials() {
         .run(ROUTE)
         .await
         .has(0, &["403, for a request without credentials"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_tie_on_the_gateway_or_class_of_another_controller_has_no_winner() {
+    let terminal = build_healthy_cluster().await;
+    let server = &terminal.server;
+    add_route(&terminal, 2, condition("Accepted", "True", "Accepted", "1 API"));
+    server.edit(
+        "HTTPRoute",
+        "shop",
+        "r2",
+        json!({"spec": {"hostnames": ["r1.example.com"]}}),
+    );
+    let why = "why http://r1.example.com/ --no-probe";
+    terminal.run(why).await.has(0, &["shop/r1 (PathPrefix /): wins"]);
+    server.delete("GatewayClass", "", "tyk");
+    server.create(
+        json!({"apiVersion": "gateway.networking.k8s.io/v1", "kind": "GatewayClass",
+        "metadata": {"name": "tyk"}, "spec": {"controllerName": "example.com/other"}}),
+    );
+    accept_platform(&terminal);
+    let printed = terminal.run(why).await;
+    printed.has(
+        0,
+        &[
+            "HTTPRoute shop/r1 and HTTPRoute shop/r2 match equally",
+            "Next step: Give one of the two",
+        ],
+    );
+    assert!(
+        !printed.out.contains("wins") && !printed.out.contains("loses"),
+        "{}",
+        printed.out
+    );
+    for (name, class, is_tie) in [
+        ("a", "public", false),
+        ("b", "inner", false),
+        ("c", "inner", true),
+    ] {
+        let paths = json!([{"path": "/", "pathType": "Prefix", "backend": {"service": {"name": "web", "port": {"number": 80}}}}]);
+        server.create(json!({"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": {"namespace": "shop", "name": name},
+            "spec": {"ingressClassName": class, "rules": [{"host": "tie.test", "http": {"paths": paths}}]}}));
+        let printed = terminal.run("why http://tie.test/ --no-probe").await;
+        assert_eq!(printed.out.contains("match equally"), is_tie, "{}", printed.out);
+    }
 }

@@ -5,6 +5,7 @@ mod alone;
 mod children;
 mod classes;
 mod clusters;
+mod contests;
 mod crash;
 mod faults;
 mod flags;

@@ -217,6 +217,15 @@ impl Operated {
         self.runtime.block_on(self.app.take().unwrap().shutdown());
     }
 
+    /// Returns the series of a metric, each from its labels on.
+    pub(crate) fn list_series(&self, name: &str) -> Vec<String> {
+        let text = self.app.as_ref().unwrap().context.metrics.encode();
+        let series = text.lines().filter(|line| !line.starts_with('#'));
+        series
+            .filter_map(|line| Some(line.split_once(name)?.1.to_owned()))
+            .collect()
+    }
+
     pub(crate) fn edit_context(&self, spec: Value) {
         self.server
             .edit("OperatorContext", "tyk", "main", json!({"spec": spec}));

@@ -378,10 +378,23 @@ fn a_listener_whose_certificate_cannot_work_is_not_programmed() {
         &format!("{start} expired at 2020-01-01T00:00:00Z; renew it"),
         || site.read_programmed(),
     );
+    // A gauge follows the end of the certificate, as long as the Gateway exists.
+    let read_end = || {
+        format!(
+            "[{}]",
+            site.list_series("tyk_certificate_expiry_timestamp_seconds")
+                .join(" ")
+        )
+    };
+    let labels = r#"{gateway_namespace="infra",gateway="edge",secret="infra/cert"}"#;
+    await_text(&format!("[{labels} 1577836800]"), read_end);
     issue(KeyPair::generate_for(&rcgen::PKCS_ED25519).unwrap(), 3000);
     await_text(&format!("{start} has an Ed25519 key"), || site.read_programmed());
+    await_text(&format!("[{labels} 32503680000]"), read_end);
     renew(&site);
     await_text("Programmed", || site.read_programmed());
+    site.server.delete("Gateway", "infra", "edge");
+    await_text("[]", read_end);
 }
 
 /// Returns the port API of another Gateway, which demands no client certificates.

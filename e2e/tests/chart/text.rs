@@ -447,7 +447,14 @@ fn alerts_are_those_of_the_release() {
             .split(['(', ' '])
             .filter(|word| !metrics(word).is_empty())
             .count();
-        assert!(expression.contains(own) && joins == asked, "{expression}");
+        // Tyk's own series belong to no release, and their alert must not depend on a running operator.
+        let is_of_tyk = metrics(expression)
+            .iter()
+            .all(|name| name.starts_with("tyk_route_"));
+        assert!(
+            is_of_tyk || (expression.contains(own) && joins == asked),
+            "{expression}"
+        );
         // The placeholders of the Prometheus Operator have not been taken for Helm's.
         assert!(!rule.to_string().contains("<no value>"), "{rule}");
     }

@@ -78,7 +78,7 @@ pub(super) fn list_rows() -> Vec<Row> {
         row("definition", "TykOasApiDefinition", Setup::Definition, Piece::Definition, spec("names a missing entry", json!({"tykOAS": {"configmapRef": {"keyName": "typo"}}})), revoked),
         row("document", "ConfigMap of a definition", Setup::Definition, Piece::Document, ("no YAML", json!({"data": {"oas": "{"}})), lasting),
         row("policy", "SecurityPolicy", Setup::Filter, Piece::Policy, spec("an unsupported field", json!({"partitions": {"quota": true}})), revoked),
-        row("session", "TykSession", Setup::Filter, Piece::Session, spec("names a missing policy", json!({"policies": [{"name": "typo"}]})), [Closes, Closes, Closes, Keeps, Closes]),
+        row("session", "TykSession", Setup::Filter, Piece::Session, spec("names a missing policy", json!({"policies": [{"name": "typo"}]})), [Closes, Closes, Returns, Keeps, Closes]),
         row("value", "Secret of a TykSession", Setup::Filter, Piece::Value, entry("too short a value", "key", "short"), [Closes, Closes, Keeps, Keeps, Closes]),
         row("m-class", "managed: GatewayClass", Setup::Managed, Piece::Class, no_context(), lasting),
         row("m-context", "managed: OperatorContext of a class", Setup::BackendTls, Piece::Context, spec("a refused variable", json!({"managed": {"env": [{"name": "TYK_GW_SECRET", "value": "typo"}]}})), lasting),

@@ -4,7 +4,10 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use super::Index;
-use crate::{model::Vacancy, objects::Key, partner::Partner, translate::identity, verdict::RouteVerdict};
+use crate::{
+    annotation::RecordedIds, markers, model::Vacancy, objects::Key, partner::Partner, translate::identity,
+    verdict::RouteVerdict,
+};
 
 /// The other routes that one change concerns.
 #[derive(Debug, Default)]
@@ -58,6 +61,45 @@ impl Index {
             partners,
             lacks_heir: !open.is_empty(),
         }
+    }
+
+    /// Finds a route that may take a protected path from this one, and cannot get an API for it yet.
+    pub(crate) fn find_unserved_heir(&self, route: &Key, controller: &str) -> Option<Key> {
+        let heirs: Vec<(Key, String)> = {
+            let state = self.0.state.lock();
+            let earlier = self.0.served.lock().confirmed.get(route).cloned();
+            let heirs = state.model().list_unplanned_heirs(route, earlier.as_deref());
+            heirs
+                .into_iter()
+                .map(|(heir, leaf)| (heir.clone(), leaf.id.clone()))
+                .collect()
+        };
+        let unserved = heirs.into_iter().find(|(heir, id)| {
+            self.read_record(heir, controller)
+                .is_some_and(|recorded| !recorded.has_anywhere(id))
+        });
+        unserved.map(|(heir, _)| heir)
+    }
+
+    /// Reads the ids in the annotation of a cached route.
+    fn read_record(&self, route: &Key, controller: &str) -> Option<RecordedIds> {
+        let (caches, name) = (self.0.caches.as_ref()?, markers::annotation(controller));
+        let recorded = if route.is_grpc {
+            caches
+                .grpc_routes
+                .store()
+                .get(&route.namespace, &route.name)?
+                .annotation(&name)
+                .map(RecordedIds::parse)
+        } else {
+            caches
+                .routes
+                .store()
+                .get(&route.namespace, &route.name)?
+                .annotation(&name)
+                .map(RecordedIds::parse)
+        };
+        Some(recorded.unwrap_or_default())
     }
 
     /// Whether the last reconcile of a route could not write some of its APIs.

@@ -8,7 +8,7 @@ use crate::{
     objects::{Key, route::Method},
     ranked::{Entrance, PathKind, RequestCheck, Role},
     translate::identity,
-    verdict::{ApiPlan, RouteVerdict},
+    verdict::{ApiPlan, RouteVerdict, UnplannedLeaf},
 };
 
 /// A host and path on which a route stops serving some requests.
@@ -79,7 +79,53 @@ impl Vacancy {
     }
 }
 
+fn list_unplanned(verdict: &RouteVerdict) -> impl Iterator<Item = &UnplannedLeaf> {
+    verdict.unplanned.iter().flat_map(|leaves| &leaves.0)
+}
+
+fn has_protection(verdict: &RouteVerdict) -> bool {
+    verdict.unplanned.is_some() || verdict.apis.iter().any(|plan| plan.base.is_some())
+}
+
 impl Model {
+    /// Lists the protected APIs of other routes that may take over from this route, but get no plan because their common Gateway
+    /// has no connection. `earlier` is the verdict that Tyk serves, if it is known. A route without protection has no such heir.
+    pub(crate) fn list_unplanned_heirs<'a>(
+        &'a self,
+        route: &Key,
+        earlier: Option<&'a RouteVerdict>,
+    ) -> Vec<(&'a Key, &'a UnplannedLeaf)> {
+        let present = self.answers.routes.get(route).map(|answer| &*answer.verdict);
+        let own = || present.into_iter().chain(earlier);
+        let parents = own().flat_map(|verdict| &verdict.parents);
+        let mut gateways: BTreeSet<&Key> = parents.map(|parent| &parent.gateway).collect();
+        gateways.retain(|key| {
+            self.answers
+                .gateways
+                .get(*key)
+                .is_some_and(|one| one.facts.connection.is_err())
+        });
+        if gateways.is_empty() || (earlier.is_some() && !own().any(has_protection)) {
+            return Vec::new();
+        }
+        let guessed = self
+            .guess_vacancies(route)
+            .into_iter()
+            .map(|vacancy| vacancy.host);
+        let left = own().flat_map(list_unplanned).map(|leaf| leaf.host.clone());
+        let hosts: BTreeSet<Option<String>> = guessed.chain(left).collect();
+        let is_heir = |leaf: &UnplannedLeaf| {
+            let is_there = |host: &Option<String>| {
+                *host == leaf.host || hostname::overlap(host.as_deref(), leaf.host.as_deref())
+            };
+            leaf.spared.is_some() && gateways.contains(&leaf.gateway) && hosts.iter().any(is_there)
+        };
+        let others = self.answers.routes.iter().filter(|(other, _)| *other != route);
+        let leaves =
+            others.flat_map(|(other, answer)| list_unplanned(&answer.verdict).map(move |leaf| (other, leaf)));
+        leaves.filter(|(_, leaf)| is_heir(leaf)).collect()
+    }
+
     /// Returns all paths of a route's hostnames, for a route whose earlier APIs are not known.
     pub(crate) fn guess_vacancies(&self, route: &Key) -> BTreeSet<Vacancy> {
         let names = self.store.routes.get(route).map_or(&[][..], |one| &one.hostnames);

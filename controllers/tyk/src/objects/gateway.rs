@@ -13,7 +13,7 @@ use super::{
     managed::{Infrastructure, ReportedReadiness},
     meta::{has_annotation, read_labels, requires_authentication},
     problem::Quoted,
-    reported::was_served,
+    reported::{read_tyk_port, was_served},
     text::parse_hostname,
 };
 use crate::markers::{ALLOW_ACME, ALLOW_PAUSE};
@@ -71,6 +71,8 @@ pub struct Listener {
     pub(crate) kinds: Vec<(String, String)>,
     /// The status of its owner says that it has served.
     pub(crate) was_served: bool,
+    /// The port of Tyk that the status of its owner names.
+    pub(crate) last_tyk_port: Option<u16>,
     /// Fields of this listener that do not decode.
     pub(crate) problems: Vec<Problem>,
 }
@@ -181,6 +183,7 @@ impl Listener {
             Some(Self {
                 problems,
                 was_served: was_served(owner, &listener.name),
+                last_tyk_port: read_tyk_port(owner, &listener.name),
                 ..listener
             })
         })
@@ -208,6 +211,7 @@ impl Listener {
             namespaces: AllowedNamespaces::reduce(namespaces, allowed_at.field("namespaces")),
             kinds: kinds.collect(),
             was_served: false,
+            last_tyk_port: None,
             problems: Vec::new(),
         }
     }

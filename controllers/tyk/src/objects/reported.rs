@@ -5,6 +5,9 @@ use serde_json::Value;
 /// Begins the message of `Programmed` while a listener serves in spite of a fault. Later reconciles read it, so it must not change.
 pub(crate) const KEPT: &str = "Tyk keeps what it had for this listener until you repair this: ";
 
+/// Precedes the port in the message of `Accepted`, for a listener of `spec.dataPlanes`. It must not change either.
+pub(crate) const TYK_PORT: &str = "Tyk listens on port ";
+
 fn list(value: Option<&Value>) -> impl Iterator<Item = &Value> {
     value.and_then(Value::as_array).into_iter().flatten()
 }
@@ -38,10 +41,23 @@ pub(crate) fn was_true(
     condition.is_some_and(|condition| is_true(condition, generation))
 }
 
+fn find_listener_condition<'a>(owner: &'a Value, listener: &str, type_: &str) -> Option<&'a Value> {
+    let entry = list(owner.pointer("/status/listeners")).find(|entry| read_text(entry, "name") == listener);
+    find_condition(entry?, type_)
+}
+
+/// Returns the port of Tyk that `spec.dataPlanes` last gave a listener of a Gateway or ListenerSet.
+pub(super) fn read_tyk_port(owner: &Value, listener: &str) -> Option<u16> {
+    let accepted = find_listener_condition(owner, listener, "Accepted")?;
+    read_text(accepted, "message")
+        .strip_prefix(TYK_PORT)?
+        .parse()
+        .ok()
+}
+
 /// Whether a listener of a Gateway or ListenerSet has served as it is now, or is kept already.
 pub(super) fn was_served(owner: &Value, listener: &str) -> bool {
-    let entry = list(owner.pointer("/status/listeners")).find(|entry| read_text(entry, "name") == listener);
-    let programmed = entry.and_then(|entry| find_condition(entry, "Programmed"));
+    let programmed = find_listener_condition(owner, listener, "Programmed");
     programmed.is_some_and(|one| {
         is_true(one, read_generation(owner)) || read_text(one, "message").starts_with(KEPT)
     })

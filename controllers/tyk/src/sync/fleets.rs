@@ -273,6 +273,14 @@ impl Syncing for Fleets {
         known.filter(|(_, ids)| !ids.is_empty()).collect()
     }
 
+    fn recall_connection(&self, tyk: &str) -> Option<Arc<Connection>> {
+        let fleets = self.list();
+        let mut latest = fleets
+            .iter()
+            .map(|fleet| Arc::clone(&fleet.state().desired.latest));
+        latest.find(|connection| connection.digest() == tyk)
+    }
+
     fn is_same_tyk(&self, connection: &Connection, tyk: &str) -> bool {
         let members = self.find(connection).map(|fleet| fleet.list_members());
         members

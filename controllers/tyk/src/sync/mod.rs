@@ -422,6 +422,12 @@ pub trait Syncing: Send + Sync + 'static {
         Vec::new()
     }
 
+    /// Returns the connection with which this process last used the Tyk `tyk` ([`Connection::digest`]). Its client outlasts the context.
+    fn recall_connection(&self, tyk: &str) -> Option<Arc<Connection>> {
+        let _ = tyk;
+        None
+    }
+
     /// Whether documents in that Tyk say that the operator wrote them to the Tyk `tyk` ([`Connection::digest`]): then both
     /// names lead to one Tyk. Costs no request, and knows the documents that this process has read since it leads.
     fn is_same_tyk(&self, connection: &Connection, tyk: &str) -> bool {

@@ -296,6 +296,8 @@ const EVENT_STEPS: &[StepRow] = &[
     ("RedisDataLost", "", Plain, "Create the API keys that no TykSession holds again. If Redis has no volume yet, set spec.managed.redis.persistent."),
     ("DeletionFailed", "no answer within", Plain, HUNG_POD),
     ("DeletionFailed", "", Plain, "Make Tyk reachable with the credential of the OperatorContext. Routewright retries."),
+    ("CleanupBlocked", "protected path", Plain, "Repair the Gateway, as its conditions say. The waiting route then takes over."),
+    ("CleanupBlocked", "nothing can be removed", Plain, "Restore the OperatorContext and its Secret."),
     ("CleanupBlocked", "", Plain, "Restore the OperatorContext and its Secret. To give up the APIs, remove the route's annotation routewright.dev/tyk-apis."),
     ("DeletionHeld", "", Patch(RETAIN), "Let the operator see the GarageCluster, or keep the bucket with spec.deletionPolicy: Retain."),
     ("UnknownField", "", Edit, "Correct or remove the field that the message names."),

@@ -29,7 +29,7 @@ use crate::{
 const ROUTES: [&str; 4] = ["steady", "deleted", "edited", "granted"];
 
 /// Returns the backend's name or the status code for a route's host.
-fn visit(port: u16, route: &str, path: &str) -> String {
+pub(super) fn visit(port: u16, route: &str, path: &str) -> String {
     let address = ([127, 0, 0, 1], port).into();
     if TcpStream::connect(address).is_err() {
         return "refused".to_owned();
@@ -38,10 +38,10 @@ fn visit(port: u16, route: &str, path: &str) -> String {
 }
 
 /// Requests to the route `steady`.
-struct Traffic(Arc<AtomicBool>, JoinHandle<Vec<String>>);
+pub(super) struct Traffic(Arc<AtomicBool>, JoinHandle<Vec<String>>);
 
 impl Traffic {
-    fn start(port: u16) -> Self {
+    pub(super) fn start(port: u16) -> Self {
         let is_over = Arc::new(AtomicBool::new(false));
         let shared = Arc::clone(&is_over);
         let send = move || {
@@ -56,11 +56,15 @@ impl Traffic {
     }
 
     fn assert_none_failed(self) {
+        self.assert_all("echo");
+    }
+
+    pub(super) fn assert_all(self, wanted: &str) {
         self.0.store(true, Ordering::Relaxed);
         let mut answers = self.1.join().unwrap();
         println!("{} requests", answers.len());
         answers.dedup();
-        assert_eq!(answers, ["echo"]);
+        assert_eq!(answers, [wanted]);
     }
 }
 
@@ -146,11 +150,16 @@ fn manage(site: &mut Operated) {
     site.server.set_status("Service", "infra", "edge-tyk", address);
 }
 
-fn name_context(site: &Operated, name: Option<&str>) {
+pub(super) fn name_context(site: &Operated, name: Option<&str>) {
     let reference = name.map(|name| json!({"group": "tyk.tyk.io", "kind": "OperatorContext", "name": name}));
     let spec = json!({"infrastructure": {"parametersRef": reference}});
     site.server
         .edit("Gateway", "infra", "edge", json!({"spec": spec}));
+}
+
+pub(super) fn name_class_context(site: &Operated, name: &str) {
+    let spec = json!({"parametersRef": {"name": name}});
+    site.server.edit("GatewayClass", "", "tyk", json!({"spec": spec}));
 }
 
 fn read_address(site: &Operated) -> String {
@@ -277,6 +286,26 @@ fn a_gateway_with_its_own_ports_serves_while_its_class_is_invalid() {
 }
 
 #[test]
+fn a_gateway_with_its_own_ports_serves_while_its_class_names_a_missing_context() {
+    on_each_tyk(&json!({}), |site| {
+        serve_routes(site);
+        await_text("Programmed", || site.read_programmed());
+        let traffic = Traffic::start(site.http);
+        name_class_context(site, "typo");
+        await_reason(site, "steady", "NoMatchingParent");
+        site.server
+            .edit("HTTPRoute", "shop", "edited", tyk_objects::paths(&["/a"]));
+        await_text("404", || visit(site.http, "edited", "/b"));
+        assert_eq!(visit(site.http, "edited", "/a"), "echo");
+        site.stop();
+        site.start();
+        name_class_context(site, "main");
+        await_reason(site, "steady", "Accepted");
+        traffic.assert_none_failed();
+    });
+}
+
+#[test]
 fn a_held_gateway_still_loses_its_routes_with_their_listener() {
     on_each_tyk(&json!({}), |site| {
         manage(site);
@@ -332,6 +361,12 @@ fn a_listener_serves_while_the_service_has_lost_its_port_and_a_new_one_does_not_
         await_text(KEPT, || site.read_programmed());
         assert!(read_condition(site, "Programmed").starts_with("False Invalid: listener web: Tyk keeps"));
         assert!(read_condition(site, "Accepted").starts_with("True ListenersNotValid"));
+        // And the repair of a second mistake ends nothing
+        name_context(site, Some("later"));
+        await_reason(site, "steady", "NoMatchingParent");
+        await_text(&format!("{KEPT}: spec.infrastructure"), || site.read_programmed());
+        name_context(site, None);
+        await_text(&format!("{KEPT}: port 80"), || site.read_programmed());
         // And a new process still obeys each withdrawal
         site.stop();
         site.start();

@@ -13,6 +13,7 @@ mod filters;
 mod first_start;
 mod grpc;
 mod grpc_peers;
+mod held_protection;
 mod holds;
 mod hostile;
 mod identity;

@@ -163,10 +163,15 @@ impl Controller for SessionController {
                 };
             }
             SessionGoal::Release | SessionGoal::Remove => {
-                faults.push(AccessFault::new(
-                    "Revoked",
-                    "the key is revoked, because its object is deleted or names no policy of this operator",
-                ));
+                let state = if done.faults.is_empty() {
+                    "is revoked"
+                } else {
+                    "may still work, and is to be revoked"
+                };
+                let message = format!(
+                    "the key {state}, because its object is deleted or names no policy of this operator"
+                );
+                faults.push(AccessFault::new("Revoked", message));
             }
             SessionGoal::Keep => {
                 return report_ready(build_ready(&faults, ""), outcome).observing(&session.metadata);

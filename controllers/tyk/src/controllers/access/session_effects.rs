@@ -292,7 +292,10 @@ impl SessionEffects {
 
     /// Takes one step of a revocation, and returns whether it is complete.
     async fn revoke(&self, run: &mut SessionRun<'_>, entry: &Written) -> Result<bool, ReconcileError> {
-        let connection = match self.places.resolve(&entry.place).await {
+        // A mistake in a context must not keep a key alive.
+        let last = || self.places.sync.recall_connection(&entry.place.tyk);
+        let found = self.places.resolve(&entry.place).await;
+        let connection = match found.or_else(|fault| last().map(Some).ok_or(fault)) {
             Ok(Some(connection)) => connection,
             Ok(None) => return Ok(true),
             Err(fault) => {

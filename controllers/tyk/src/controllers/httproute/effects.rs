@@ -22,7 +22,7 @@ use super::{
     metadata::RouteMetadata,
     outcome::SyncResult,
     standbys::{self, DueStandbys},
-    succession,
+    succession::{self, Deferral},
     sync_plan::{Leftover, SyncPlan, TykTask, WantedApi, plan_sync},
     unplanned::RecordedTyks,
     waiting::WaitingRoom,
@@ -355,6 +355,14 @@ impl RouteEffects {
         Some(Box::new((plan, due)))
     }
 
+    /// A route all of whose Gateways serve it has no heir that waits for a connection.
+    async fn defer_removals(&self, plan: &RoutePlan) -> Option<Box<Deferral>> {
+        if plan.verdict.keep.is_empty() && !plan.verdict.apis.is_empty() {
+            return None;
+        }
+        succession::defer_removals(&self.index, plan, self.recall_ids(plan).await)
+    }
+
     async fn publish_events<M: RouteKind>(&self, route: &Watched<M>, result: &SyncResult) {
         let about = reference(route);
         for event in &result.events {
@@ -456,6 +464,8 @@ impl<M: RouteKind> Effects<RouteController<M>> for RouteEffects {
     ) -> Result<RouteDone, ReconcileError> {
         let closed = Box::pin(self.close_kept(plan)).await;
         let plan = closed.as_deref().map_or(plan, |(plan, _)| plan);
+        let deferral = Box::pin(self.defer_removals(plan)).await;
+        let plan = deferral.as_deref().map_or(plan, |deferral| &deferral.plan);
         let route = &plan.owner.route;
         let digest = plan.wanted.digest(&plan.owner);
         // Many reconciles wait for Tyk at once. The other steps are boxed, so that they take no memory meanwhile.
@@ -490,6 +500,9 @@ impl<M: RouteKind> Effects<RouteController<M>> for RouteEffects {
         };
         if let Some((_, due)) = closed.as_deref() {
             result.record_standbys(due);
+        }
+        if let Some(deferral) = &deferral {
+            result.record_deferral(&deferral.heir);
         }
         Box::pin(self.publish_events(&request.object, &result)).await;
         if result.is_fenced {

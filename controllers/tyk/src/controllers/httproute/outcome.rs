@@ -178,6 +178,16 @@ impl SyncResult {
         }
     }
 
+    pub(super) fn record_deferral(&mut self, heir: &Key) {
+        self.failures.push(ErrorClass::Transient);
+        let message = format!(
+            "no API of this route is deleted yet: {} may take over a protected path, and waits for the repair of their \
+             Gateway; repair that, or delete the waiting route",
+            heir.route_title()
+        );
+        self.notes.push(build_warning("CleanupBlocked", message));
+    }
+
     fn record_certificates(&mut self, task: &TykTask, done: &Done) {
         for (id, used) in &task.certificates {
             let Some(error) = done.certificates.get(id) else {

@@ -5,9 +5,14 @@ use std::{collections::BTreeSet, time::Duration};
 
 use tokio::time::{Instant, sleep};
 
-use super::{controller::RoutePlan, sync_plan::SyncPlan};
+use super::{
+    controller::RoutePlan,
+    sync_plan::{SyncPlan, plan_sync},
+};
 use crate::{
+    annotation::RecordedIds,
     index::{Index, Succession},
+    objects::Key,
     partner::Partner,
     verdict::Connection,
 };
@@ -18,11 +23,33 @@ const LINGER: Duration = Duration::from_secs(1);
 /// How long a route keeps its APIs for an heir whose writes fail.
 const FAILING_HEIR: Duration = Duration::from_secs(30);
 
-pub(super) fn find(index: &Index, plan: &RoutePlan, sync_plan: &SyncPlan) -> Succession {
+fn list_removed(sync_plan: &SyncPlan) -> BTreeSet<&str> {
     let of_tasks = sync_plan.tasks.iter().flat_map(|task| &task.remove);
     let of_leftovers = sync_plan.leftovers.iter().flat_map(|leftover| &leftover.remove);
-    let removed: BTreeSet<&str> = of_tasks.chain(of_leftovers).map(String::as_str).collect();
-    index.find_succession(&plan.owner.route, &plan.verdict, &removed)
+    of_tasks.chain(of_leftovers).map(String::as_str).collect()
+}
+
+pub(super) fn find(index: &Index, plan: &RoutePlan, sync_plan: &SyncPlan) -> Succession {
+    index.find_succession(&plan.owner.route, &plan.verdict, &list_removed(sync_plan))
+}
+
+/// A plan that removes nothing, because the requests for a protected path would go to a shorter path in place of its heir.
+pub(super) struct Deferral {
+    pub(super) plan: RoutePlan,
+    pub(super) heir: Key,
+}
+
+/// Puts off the removals of a route while its heir cannot be written. That ends with the fault of their Gateway.
+pub(super) fn defer_removals(index: &Index, plan: &RoutePlan, known: RecordedIds) -> Option<Box<Deferral>> {
+    let sync_plan = plan_sync(&plan.wanted, known);
+    let removed = list_removed(&sync_plan);
+    if removed.is_empty() {
+        return None;
+    }
+    let heir = index.find_unserved_heir(&plan.owner.route, &plan.owner.controller)?;
+    let mut plan = plan.clone();
+    plan.wanted.keep.extend(removed.into_iter().map(str::to_owned));
+    Some(Box::new(Deferral { plan, heir }))
 }
 
 /// Whether a further edit ends the wait for an heir, so that a withdrawal which is undone at once never reaches Tyk. A stream of

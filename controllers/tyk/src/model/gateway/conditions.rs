@@ -8,6 +8,7 @@ use super::{
     addresses::{self, Addresses},
     class, client_certificates, data_planes,
     listener::{self, JudgedListener, ListenerOwner, Surroundings},
+    listener_certificates::resolve_certificate,
     listener_sets::{self, JudgedSet},
     managed, port_apis,
     refusal::{GatewayAccess, GatewayRefusal},
@@ -54,6 +55,7 @@ pub(in crate::model) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &Cla
         service: service.as_deref().ok().filter(|_| limits_ports),
         entry,
         unusable: find_unusable(refused, plane_fault, class),
+        is_held,
     };
     let listeners = listener::judge_all(view, &ListenerOwner::of_gateway(gateway), &surroundings);
     let sets = listener_sets::judge_all(view, gateway, refused, &surroundings);
@@ -139,8 +141,7 @@ fn judge_tls(
     }
     let reference = gateway.client_certificate.as_ref();
     let reference = reference.filter(|_| view.settings.extensions.has(Extension::BackendTls));
-    let resolved =
-        reference.map(|one| listener::resolve_certificate(view, (Kind::Gateway, &gateway.meta.key), one));
+    let resolved = reference.map(|one| resolve_certificate(view, (Kind::Gateway, &gateway.meta.key), one));
     let locate = |(reason, why): &Fault| {
         let reason = if *reason == "RefNotPermitted" {
             *reason

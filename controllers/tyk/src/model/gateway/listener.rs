@@ -1,12 +1,11 @@
 //! Listeners of one Gateway or ListenerSet: protocol, port, conflicts, kinds, certificates. Routes come later.
 
-use std::collections::BTreeSet;
-
 use reconcile_kit::Condition;
 
 use super::{
     client_certificates::{self, ClientCheck},
-    data_planes, reference_grants,
+    data_planes,
+    listener_certificates::{check_certificate_names, judge_certificates},
 };
 use crate::{
     extension::Extension,
@@ -18,10 +17,11 @@ use crate::{
         },
     },
     objects::{
-        GATEWAY_GROUP, Gateway, Key, Kind, Secret, Service, assume_keyless, gateway::Listener,
-        gateway_tls::CertificateRef, reported::KEPT,
+        GATEWAY_GROUP, Gateway, Key, Kind, Service,
+        gateway::Listener,
+        reported::{KEPT, TYK_PORT},
     },
-    verdict::{CertificateUse, ListenerVerdict},
+    verdict::ListenerVerdict,
 };
 
 /// Why an HTTPS listener admits no GRPCRoute.
@@ -54,13 +54,13 @@ impl<'a> ListenerOwner<'a> {
         }
     }
 
-    fn kind(&self) -> Kind {
+    pub(super) fn kind(&self) -> Kind {
         self.earlier.map_or(Kind::Gateway, |_| Kind::ListenerSet)
     }
 }
 
 /// Checks the protocol and TLS mode of a listener.
-fn protocol_fault(listener: &Listener) -> Option<Fault> {
+pub(super) fn protocol_fault(listener: &Listener) -> Option<Fault> {
     let wrong = match listener.protocol.as_str() {
         "HTTP" => return None,
         "HTTPS" => {
@@ -76,7 +76,7 @@ fn protocol_fault(listener: &Listener) -> Option<Fault> {
 }
 
 /// Whether a listener takes part in conflicts. An invalid one does not: an unreadable hostname would look like "any host".
-fn can_conflict(listener: &Listener) -> bool {
+pub(super) fn can_conflict(listener: &Listener) -> bool {
     listener.problems.is_empty() && protocol_fault(listener).is_none()
 }
 
@@ -150,169 +150,6 @@ fn conflict_within(index: usize, listeners: &[Listener]) -> Option<Fault> {
         );
         ("HostnameConflict", message)
     })
-}
-
-/// The certificates of an HTTPS listener; or what is wrong with them, the denied reference first.
-fn certificates(
-    view: &View<'_>,
-    owner: &ListenerOwner<'_>,
-    listener: &Listener,
-) -> Result<Vec<CertificateUse>, Fault> {
-    let refs = listener
-        .tls
-        .as_ref()
-        .map_or(&[][..], |tls| tls.certificates.as_slice());
-    if refs.is_empty() {
-        return Err((
-            "InvalidCertificateRef",
-            "tls.certificateRefs: an HTTPS listener needs a certificate".to_owned(),
-        ));
-    }
-    let mut found = BTreeSet::new();
-    let (mut denied, mut invalid) = (Vec::new(), Vec::new());
-    for (index, reference) in refs.iter().enumerate() {
-        let place = format!("tls.certificateRefs[{index}]");
-        match resolve_certificate(view, (owner.kind(), owner.key), reference) {
-            Ok(use_) => {
-                found.insert(use_);
-            }
-            Err(("RefNotPermitted", why)) => denied.push(format!("{place}: {why}")),
-            Err((_, why)) => invalid.push(format!("{place}: {why}")),
-        }
-    }
-    if !denied.is_empty() {
-        return Err(("RefNotPermitted", messages::list(denied)));
-    }
-    if !invalid.is_empty() {
-        return Err(("InvalidCertificateRef", messages::list(invalid)));
-    }
-    Ok(found.into_iter().collect())
-}
-
-/// Returns the certificates that a listener serves with, and the fault of its references.
-fn judge_certificates(
-    view: &View<'_>,
-    owner: &ListenerOwner<'_>,
-    listener: &Listener,
-) -> (Vec<CertificateUse>, Option<Fault>) {
-    if listener.protocol != "HTTPS" || protocol_fault(listener).is_some() {
-        return Default::default();
-    }
-    match certificates(view, owner, listener) {
-        Ok(certificates) => (certificates, None),
-        Err(fault) => (
-            hold_certificates(view, owner, listener).unwrap_or_default(),
-            Some(fault),
-        ),
-    }
-}
-
-/// Returns the certificates of a listener if only the content of their Secrets is at fault. Such a listener keeps its routes, and
-/// Tyk keeps the certificates that it had in their place.
-fn hold_certificates(
-    view: &View<'_>,
-    owner: &ListenerOwner<'_>,
-    listener: &Listener,
-) -> Option<Vec<CertificateUse>> {
-    let resolve = |reference: &CertificateRef| {
-        let secret = find_secret(view, (owner.kind(), owner.key), reference).ok()?;
-        let valid = secret.tls.clone().and_then(Result::ok);
-        let assumed = listener
-            .was_served
-            .then(|| assume_keyless(listener.hostname.as_ref()));
-        Some(CertificateUse {
-            certificate: valid.or_else(|| secret.keyless.clone()).or(assumed)?,
-            secret: secret.key.clone(),
-        })
-    };
-    let all: Option<BTreeSet<_>> = listener.tls.as_ref()?.certificates.iter().map(resolve).collect();
-    all.map(Vec::from_iter)
-}
-
-fn find_secret<'a>(
-    view: &View<'a>,
-    (kind, owner): (Kind, &Key),
-    reference: &CertificateRef,
-) -> Result<&'a Secret, Fault> {
-    let invalid = |why: String| ("InvalidCertificateRef", why);
-    if !reference.group.is_empty() || reference.kind != "Secret" {
-        return Err(invalid("must refer to a Secret of the core group".to_owned()));
-    }
-    let key = Key::new(
-        reference.namespace.as_ref().unwrap_or(&owner.namespace),
-        &reference.name,
-    );
-    reference_grants::require_grant(view, (kind.as_str(), &owner.namespace), ("", "Secret", &key))?;
-    let secret = view.secret(&key).ok_or_else(|| {
-        let why = view.absence(Kind::Secret, &key);
-        invalid(format!("Secret {key} {why}"))
-    })?;
-    if secret.type_ != "kubernetes.io/tls" {
-        return Err(invalid(format!("Secret {key} is not of type kubernetes.io/tls")));
-    }
-    Ok(secret)
-}
-
-/// Resolves a reference of a Gateway or ListenerSet to a TLS Secret.
-pub(in crate::model) fn resolve_certificate(
-    view: &View<'_>,
-    owner: (Kind, &Key),
-    reference: &CertificateRef,
-) -> Result<CertificateUse, Fault> {
-    let invalid = |why: String| ("InvalidCertificateRef", why);
-    let secret = find_secret(view, owner, reference)?;
-    let key = secret.key.clone();
-    match &secret.tls {
-        Some(Ok(certificate)) => Ok(CertificateUse {
-            certificate: certificate.clone(),
-            secret: key,
-        }),
-        Some(Err(why)) => Err(invalid(format!("Secret {key}: {why}"))),
-        None => Err(invalid(format!("Secret {key} holds no certificate"))),
-    }
-}
-
-/// Reports mismatches between hostnames and certificate names: Tyk chooses a certificate by its names alone.
-fn check_certificate_names(
-    listener: &Listener,
-    owner: &ListenerOwner<'_>,
-    certificates: &[CertificateUse],
-) -> Vec<String> {
-    let mut messages = Vec::new();
-    if let Some(host) = listener.hostname.as_deref()
-        && !certificates.is_empty()
-        && !certificates.iter().any(|used| used.certificate.is_for(host))
-    {
-        messages.push(format!(
-            "no certificate is for {host}: Tyk answers it with another one; name a Secret whose certificate has the hostname"
-        ));
-    }
-    let known = |name: &str| {
-        let mut listeners = owner.listeners.iter().filter(|listener| can_conflict(listener));
-        listeners.any(|listener| {
-            let of = |host: &str| hostname::intersect(host, name).is_some();
-            listener.hostname.as_deref().is_none_or(of)
-        })
-    };
-    for used in certificates {
-        let foreign: Vec<String> = used
-            .certificate
-            .names
-            .iter()
-            .filter(|name| !known(name))
-            .cloned()
-            .collect();
-        if !foreign.is_empty() {
-            messages.push(format!(
-                "the certificate of Secret {} is also for {}, which no listener of this {} has: Tyk uses it for every \
-                 API of these names; take them out of the certificate unless they are meant",
-                used.secret,
-                messages::list(foreign),
-                owner.kind()
-            ));
-        }
-    }
-    messages
 }
 
 /// The kinds that may attach, and what is wrong with the list of kinds.
@@ -389,6 +226,25 @@ pub(in crate::model) struct Surroundings<'a> {
     pub(in crate::model) entry: Option<&'a PlaneEntry>,
     /// Why the Gateway as a whole serves nothing, as reason of Programmed and message.
     pub(in crate::model) unusable: Option<(&'static str, &'a str)>,
+    /// Only a context is at fault, so the routes keep their APIs.
+    pub(in crate::model) is_held: bool,
+}
+
+impl Surroundings<'_> {
+    /// The ids of kept APIs depend on the port, which a context that cannot be read does not tell.
+    fn find_tyk_port(&self, listener: &Listener) -> Result<Option<u16>, String> {
+        match listener.last_tyk_port.filter(|_| self.is_held) {
+            Some(last) => Ok(Some(last)),
+            None => data_planes::find_tyk_port(self.entry, listener),
+        }
+    }
+
+    /// Returns the message of an accepted listener. A managed data plane knows its ports without a context.
+    fn describe_port(&self, tyk_port: Option<u16>) -> String {
+        let is_managed = self.entry.is_some_and(|entry| entry.class.managed.is_some());
+        let port = tyk_port.filter(|_| !is_managed);
+        port.map(|port| format!("{TYK_PORT}{port}")).unwrap_or_default()
+    }
 }
 
 /// Judges the listeners of a Gateway or ListenerSet, in order.
@@ -429,23 +285,20 @@ fn judge(
     let listener = owner.listeners.get(index)?;
     let conflict = conflict_with_earlier(listener, owner.earlier.unwrap_or_default());
     let conflict = conflict.or_else(|| conflict_within(index, owner.listeners));
-    let tyk_port = data_planes::find_tyk_port(surroundings.entry, listener);
+    let tyk_port = surroundings.find_tyk_port(listener);
     let earlier = owner.earlier.filter(|_| matches!(tyk_port, Ok(None)));
     let conflict = conflict.or_else(|| conflict_on_main_port(listener, earlier?));
     let clients = judge_clients(view, owner, listener, surroundings);
-    let of_spec = if let Some(problem) = listener.problems.first() {
-        Some(("UnsupportedValue", problem.to_string()))
-    } else {
-        conflict
-            .clone()
-            .or_else(|| protocol_fault(listener))
-            .or_else(|| tyk_port.clone().err().map(|why| ("PortUnavailable", why)))
-    };
+    let of_spec = find_own_fault(listener, conflict.as_ref(), tyk_port.as_ref().err());
+    let tyk_port = tyk_port.unwrap_or_default();
+    let is_in_place = listener.last_tyk_port.is_none_or(|last| tyk_port == Some(last));
     let lost_port = port_fault(listener, surroundings.service);
     let refused = of_spec.clone().or(lost_port.clone()).or(clients.refused.clone());
     // A Service that loses the port withdraws no listener.
     let withdrawn = of_spec
-        .or(lost_port.clone().filter(|_| !listener.was_served))
+        .or(lost_port
+            .clone()
+            .filter(|_| !(listener.was_served && is_in_place)))
         .or(clients.refused);
     let (supported_kinds, wrong_kinds) = kinds(view, listener, surroundings.abilities);
     let (certificates, bad_certificates) = judge_certificates(view, owner, listener);
@@ -462,10 +315,12 @@ fn judge(
     let clean = refused.is_none() && unresolved.is_none();
 
     let names = messages::list(check_certificate_names(listener, owner, &certificates));
-    let accepted = report_fault("Accepted", refused, String::new());
+    let accepted = report_fault("Accepted", refused, surroundings.describe_port(tyk_port));
     let resolved = report_fault("ResolvedRefs", unresolved, names);
-    let invalid = broken.as_ref().map(|(_, why)| why).or(kept_despite.as_ref());
-    let programmed = judge_programmed(surroundings, conflict.as_ref(), invalid);
+    let programmed = match &broken {
+        None => judge_serving(surroundings, listener, kept_despite.as_deref()),
+        Some((_, why)) => judge_broken(surroundings, conflict.as_ref(), why),
+    };
     let mut conditions = vec![accepted, resolved, programmed];
     conditions.extend(conflict.map(|(reason, message)| Condition::new("Conflicted", true, reason, message)));
     conditions.extend(overlapping(index, owner.listeners));
@@ -474,7 +329,7 @@ fn judge(
             name: listener.name.clone(),
             set: owner.earlier.map(|_| owner.key.clone()),
             port: listener.port,
-            tyk_port: tyk_port.unwrap_or_default(),
+            tyk_port,
             secure: listener.protocol == "HTTPS",
             hostname: listener.hostname.clone(),
             has_bad_hostname: has_bad_hostname(listener),
@@ -501,21 +356,36 @@ fn judge(
     })
 }
 
-fn judge_programmed(
-    around: &Surroundings<'_>,
-    conflict: Option<&Fault>,
-    invalid: Option<&String>,
-) -> Condition {
-    match (around.unusable, conflict, invalid) {
-        // A data plane that is not ready must not erase the note.
-        (Some(("Pending", why)), None, Some(kept)) if kept.starts_with(KEPT) => {
-            Condition::new("Programmed", false, "Pending", format!("{kept}; {why}"))
+fn find_own_fault(listener: &Listener, conflict: Option<&Fault>, of_port: Option<&String>) -> Option<Fault> {
+    let problem = listener.problems.first();
+    problem
+        .map(|problem| ("UnsupportedValue", problem.to_string()))
+        .or(conflict.cloned())
+        .or_else(|| protocol_fault(listener))
+        .or_else(|| of_port.map(|why| ("PortUnavailable", why.clone())))
+}
+
+/// Returns Programmed of a listener that serves nothing.
+fn judge_broken(around: &Surroundings<'_>, conflict: Option<&Fault>, why: &str) -> Condition {
+    let conflict = conflict.map(|(reason, why)| (*reason, why.as_str()));
+    let (reason, why) = around.unusable.or(conflict).unwrap_or(("Invalid", why));
+    Condition::new("Programmed", false, reason, why)
+}
+
+/// Returns Programmed of any other listener. A second fault that withdraws nothing must not erase the note that it is kept.
+fn judge_serving(around: &Surroundings<'_>, listener: &Listener, kept: Option<&str>) -> Condition {
+    let (reason, message) = match (around.unusable, kept) {
+        (None, None) => return Condition::new("Programmed", true, "Programmed", ""),
+        (None, Some(kept)) => ("Invalid", kept.to_owned()),
+        (Some((reason, why)), Some(kept)) if around.is_held || reason == "Pending" => {
+            (reason, format!("{kept}; {why}"))
         }
-        (Some((reason, why)), _, _) => Condition::new("Programmed", false, reason, why),
-        (None, Some((reason, why)), _) => Condition::new("Programmed", false, reason, why.clone()),
-        (None, None, Some(why)) => Condition::new("Programmed", false, "Invalid", why.clone()),
-        (None, None, None) => Condition::new("Programmed", true, "Programmed", ""),
-    }
+        (Some((reason, why)), None) if around.is_held && listener.was_served => {
+            (reason, format!("{KEPT}{why}"))
+        }
+        (Some((reason, why)), _) => (reason, why.to_owned()),
+    };
+    Condition::new("Programmed", false, reason, message)
 }
 
 /// Takes Programmed from a Gateway or ListenerSet while one of its listeners serves in spite of a fault.

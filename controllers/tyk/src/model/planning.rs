@@ -10,6 +10,7 @@ use super::{
     ranked::{isolation, matches::Matching},
     route::{
         backend::{self, Resolved},
+        backend_tls,
         closed_rules::{self, Closing},
         draft::{Draft, DraftGateway, read_record},
         filter,
@@ -97,10 +98,7 @@ pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
         wanted = planner.arrange_gateways(&facts, false);
     }
     let (mut gateways, policies) = (BTreeMap::new(), backend::list_policies(view, route));
-    let controller = &view.settings.controller_name;
-    let unenforced = policies
-        .iter()
-        .find(|policy| !policy.acceptors.contains(controller));
+    let unenforced = backend_tls::find_unenforced(view, &policies);
     let mut notices = std::mem::take(&mut planner.notices);
     let mut closer = new_planner();
     for Arrangement {
@@ -111,7 +109,7 @@ pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
     {
         let mut draft = planner.draft_gateway(gateway, rules, &protection);
         draft.hold(gateway, backend::has_denied(&resolved));
-        draft.forbid_keeping(unenforced.map(|policy| &policy.meta.key));
+        draft.forbid_keeping(unenforced);
         let draft = closer
             .close_gateway(gateway, &draft, &protection)
             .unwrap_or(draft);

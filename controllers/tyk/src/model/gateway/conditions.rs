@@ -7,8 +7,9 @@ use reconcile_kit::Condition;
 use super::{
     addresses::{self, Addresses},
     class, client_certificates, data_planes,
-    listener::{self, JudgedListener, ListenerOwner, Surroundings},
+    listener::{self, JudgedListener, Surroundings},
     listener_certificates::resolve_certificate,
+    listener_conflicts::ListenerOwner,
     listener_sets::{self, JudgedSet},
     managed, port_apis,
     refusal::{GatewayAccess, GatewayRefusal},

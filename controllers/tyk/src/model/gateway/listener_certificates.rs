@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{
-    listener::{ListenerOwner, can_conflict, protocol_fault},
+    listener_conflicts::{ListenerOwner, can_conflict, protocol_fault},
     reference_grants,
 };
 use crate::{

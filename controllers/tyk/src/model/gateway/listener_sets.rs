@@ -7,7 +7,8 @@ use reconcile_kit::Condition;
 
 use super::{
     label_selector,
-    listener::{self, JudgedListener, ListenerOwner, Surroundings},
+    listener::{self, JudgedListener, Surroundings},
+    listener_conflicts::ListenerOwner,
     refusal::GatewayRefusal,
 };
 use crate::{

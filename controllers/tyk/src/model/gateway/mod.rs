@@ -7,7 +7,7 @@
 //! ```
 //!
 //! `class` uses `connection`, `data_planes`, `managed` and `features`. `conditions` gets each listener's own conditions and
-//! reasons from `listener` and `listener_certificates`, and adds `listener_sets`, `addresses`, `client_certificates` and `port_apis`.
+//! reasons from `listener`, which asks `listener_conflicts` and `listener_certificates`. It adds `listener_sets`, `addresses`, `client_certificates` and `port_apis`.
 //! `refusal` decides about the Gateway as a whole.
 
 pub(super) mod addresses;
@@ -20,6 +20,7 @@ pub(super) mod features;
 pub(super) mod label_selector;
 pub(super) mod listener;
 mod listener_certificates;
+mod listener_conflicts;
 pub(super) mod listener_sets;
 pub(super) mod managed;
 pub(super) mod port_apis;

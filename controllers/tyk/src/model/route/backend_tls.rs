@@ -31,6 +31,18 @@ pub(in crate::model) fn find_policy<'a>(
     find_first(view, service, Some(port)).or_else(|| find_first(view, service, None))
 }
 
+/// Returns the first policy that this installation has not accepted as it is now.
+pub(in crate::model) fn find_unenforced<'a>(
+    view: &View<'_>,
+    policies: &[&'a BackendTlsPolicy],
+) -> Option<&'a Key> {
+    let controller = &view.settings.controller_name;
+    let found = policies
+        .iter()
+        .find(|policy| !policy.acceptors.contains(controller))?;
+    Some(&found.meta.key)
+}
+
 /// Explains why Tyk cannot enforce a policy.
 pub(in crate::model) fn check_policy(view: &View<'_>, policy: &BackendTlsPolicy) -> Result<(), String> {
     if !policy.problems.is_empty() {

@@ -652,6 +652,18 @@ fn an_ingress_without_a_class_to_serve_it_is_exposed_and_says_so() {
 }
 
 #[test]
+fn a_taken_hostname_is_told_without_its_owner() {
+    for kind in KINDS {
+        let taken = Blocked::HostnameTaken("blog.example.com".into());
+        assert_eq!(
+            blocked(kind, &fresh(kind), taken)[0],
+            "False/HostnameTaken: spec.websiteExposure: another namespace has the hostname blog.example.com on the same \
+             Gateway or IngressClass: choose another hostname, or wait until that one is given up"
+        );
+    }
+}
+
+#[test]
 fn paused_changes_the_message_alone() {
     let kind = ExposureKind::Ingress;
     let text = "paused: remove the annotation routewright.dev/reconcile: paused from the bucket to go on";

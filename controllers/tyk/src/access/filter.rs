@@ -34,7 +34,7 @@ const JWKS_CACHE_SECONDS: i32 = 45;
 
 /// Returns Tyk's id of the policy that a route has for a filter.
 fn identify_policy(route: &Key, filter: &str) -> String {
-    let fields = [route.route_kind(), &route.namespace, &route.name, filter];
+    let fields = [route.owner_kind(), &route.namespace, &route.name, filter];
     format!("{FILTER_POLICY}{}", hash_fields(fields, 10))
 }
 

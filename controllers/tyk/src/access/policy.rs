@@ -16,7 +16,7 @@ use crate::{
     digest::hash_fields,
     managed::locate_tyk,
     objects::{
-        Key, Quoted,
+        Key, KeyKind, Quoted,
         text::{is_object_name, token},
     },
     translate::{OasApi, identity},
@@ -72,8 +72,8 @@ fn find_route(entry: &AccessRight, own: &str) -> Option<Key> {
         .as_deref()
         // A misspelt kind must lead to a fault, and not hand the policy to Tyk Operator.
         .filter(|kind| kind.to_ascii_lowercase().contains("route"))?;
-    Some(Key::of_route(
-        kind == "GRPCRoute",
+    Some(Key::of_kind(
+        KeyKind::of(kind),
         namespace.unwrap_or(own),
         &entry.name,
     ))

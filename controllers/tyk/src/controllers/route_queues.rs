@@ -14,7 +14,7 @@ use crate::{
         Caches, Watched,
         cached::{GrpcMarker, Marker, WatchedGateway, WatchedGrpcRoute, WatchedRoute},
     },
-    objects::Key,
+    objects::{Key, KeyKind},
 };
 
 #[derive(Clone)]
@@ -38,20 +38,18 @@ impl RouteQueues {
 
     pub(super) fn enqueue<'a>(&self, routes: impl IntoIterator<Item = &'a Key>) {
         for route in routes {
-            if let Some(gateway) = route.find_gateway() {
-                self.ports.push_name(Some(&gateway.namespace), &gateway.name);
-                continue;
-            }
-            if let Some(policy) = route.find_policy() {
-                self.policies
+            let (namespace, name) = (Some(route.namespace.as_str()), &route.name);
+            match route.kind {
+                KeyKind::Plain => self.http.push_name(namespace, name),
+                KeyKind::GrpcRoute => self
+                    .grpc
                     .iter()
-                    .for_each(|(queue, _)| queue.push_name(Some(&policy.namespace), &policy.name));
-                continue;
-            }
-            match (route.is_grpc, &self.grpc) {
-                (false, _) => self.http.push_name(Some(&route.namespace), &route.name),
-                (true, Some(grpc)) => grpc.push_name(Some(&route.namespace), &route.name),
-                (true, None) => {}
+                    .for_each(|queue| queue.push_name(namespace, name)),
+                KeyKind::PortOwner => self.ports.push_name(namespace, name),
+                KeyKind::PolicyOwner => self
+                    .policies
+                    .iter()
+                    .for_each(|(queue, _)| queue.push_name(namespace, name)),
             }
         }
     }

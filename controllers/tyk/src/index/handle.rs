@@ -20,7 +20,7 @@ use super::{
 use crate::{
     Settings,
     model::Model,
-    objects::{AuthenticationFilter, Event, Key, Kind},
+    objects::{AuthenticationFilter, Event, Key, KeyKind, Kind},
     verdict::{
         Changes, ClassVerdict, Connection, ContextVerdict, DefinitionVerdict, GatewayVerdict,
         ListenerSetVerdict, PolicyVerdict, PortDemand, RouteVerdict,
@@ -316,9 +316,9 @@ impl Index {
 }
 
 fn cached_route(caches: &Caches, key: &Key) -> Option<(String, i64)> {
-    match key.is_grpc {
-        true => cached_revision(&caches.grpc_routes, key),
-        false => cached_revision(&caches.routes, key),
+    match key.kind {
+        KeyKind::GrpcRoute => cached_revision(&caches.grpc_routes, key),
+        _ => cached_revision(&caches.routes, key),
     }
 }
 

@@ -5,7 +5,12 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use super::Index;
 use crate::{
-    annotation::RecordedIds, markers, model::Vacancy, objects::Key, partner::Partner, translate::identity,
+    annotation::RecordedIds,
+    markers,
+    model::Vacancy,
+    objects::{Key, KeyKind},
+    partner::Partner,
+    translate::identity,
     verdict::RouteVerdict,
 };
 
@@ -84,7 +89,7 @@ impl Index {
     /// Reads the ids in the annotation of a cached route.
     fn read_record(&self, route: &Key, controller: &str) -> Option<RecordedIds> {
         let (caches, name) = (self.0.caches.as_ref()?, markers::annotation(controller));
-        let recorded = if route.is_grpc {
+        let recorded = if route.kind == KeyKind::GrpcRoute {
             caches
                 .grpc_routes
                 .store()

@@ -14,7 +14,7 @@ use crate::{
     access::filter::list_policies,
     annotation::RecordedIds,
     markers,
-    objects::Key,
+    objects::{Key, KeyKind},
     translate::identity,
     verdict::{Connection, RouteVerdict},
 };
@@ -103,9 +103,9 @@ impl Index {
             ))
         }
         let name = markers::annotation(self.0.state.lock().model().controller_name());
-        let recorded = self.0.caches.as_ref().and_then(|caches| match route.is_grpc {
-            true => read(&caches.grpc_routes, route, &name),
-            false => read(&caches.routes, route, &name),
+        let recorded = self.0.caches.as_ref().and_then(|caches| match route.kind {
+            KeyKind::GrpcRoute => read(&caches.grpc_routes, route, &name),
+            _ => read(&caches.routes, route, &name),
         });
         recorded.unwrap_or_default()
     }

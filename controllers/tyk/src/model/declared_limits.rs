@@ -9,7 +9,7 @@ use super::{
     route::{definition::CHOSEN_ADDRESS, draft::Offer},
 };
 use crate::{
-    objects::{Key, route::Method},
+    objects::{Key, KeyKind, route::Method},
     ranked::{CallType, Entrance, Leaf, Mirroring, RequestCheck, Role, Scopes, Selector, Transport},
     translate::needs::DefinitionNeeds,
     verdict::{ApiPlan, RouteVerdict},
@@ -245,7 +245,7 @@ fn find_limits<'a>(plans: &[&'a ApiPlan], passing: Option<bool>) -> BTreeMap<Lim
     for (limit, path) in judge_definition(plans, is_selected) {
         add(&[(limit, true)], path);
     }
-    if plans.iter().any(|plan| plan.route.is_grpc) {
+    if plans.iter().any(|plan| plan.route.kind == KeyKind::GrpcRoute) {
         // A call is a POST without a form or a query.
         found.retain(|limit, _| {
             !matches!(

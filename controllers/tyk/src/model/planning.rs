@@ -24,7 +24,7 @@ use crate::{
     annotation::RecordedIds,
     extension::Extension,
     markers,
-    objects::{HttpRoute, Key},
+    objects::{HttpRoute, Key, KeyKind},
     verdict::{ApiPlan, Disposition, Notice},
 };
 
@@ -54,7 +54,7 @@ struct Arrangement<'a> {
 /// Drafts the answer for a route; `None` if no parent is ours.
 pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
     let own = &route.meta.key;
-    if own.is_grpc && !view.settings.extensions.has(Extension::GrpcRoutes) {
+    if own.kind == KeyKind::GrpcRoute && !view.settings.extensions.has(Extension::GrpcRoutes) {
         return None;
     }
     let (mut parents, mut bids) = (Vec::<DraftParent>::new(), Vec::new());

@@ -8,8 +8,8 @@ use serde_json::Value;
 pub use super::meta::own_annotations;
 use super::{
     AuthenticationFilter, BackendTlsPolicy, ConfigMap, DecodeError, EndpointSlice, GATEWAY_GROUP, Gateway,
-    GatewayClass, HttpRoute, Key, ListenerSet, Namespace, OperatorContext, ReferenceGrant, Scope, Secret,
-    Service, TYK_GROUP, TykOasApiDefinition,
+    GatewayClass, HttpRoute, Key, KeyKind, ListenerSet, Namespace, OperatorContext, ReferenceGrant, Scope,
+    Secret, Service, TYK_GROUP, TykOasApiDefinition,
 };
 
 /// The kinds that the model looks at.
@@ -86,7 +86,7 @@ impl Kind {
 
     /// Returns the kind of the route that a key names.
     pub fn of_route(key: &Key) -> Self {
-        if key.is_grpc {
+        if key.kind == KeyKind::GrpcRoute {
             Self::GrpcRoute
         } else {
             Self::HttpRoute
@@ -100,7 +100,12 @@ impl Kind {
 
     /// Returns the key of an object of this kind.
     pub fn name_object(self, namespace: impl Into<String>, name: impl Into<String>) -> Key {
-        Key::of_route(self == Self::GrpcRoute, namespace, name)
+        let kind = if self == Self::GrpcRoute {
+            KeyKind::GrpcRoute
+        } else {
+            KeyKind::Plain
+        };
+        Key::of_kind(kind, namespace, name)
     }
 
     /// Returns whether objects of the kind live in namespaces.

@@ -1,6 +1,6 @@
 //! Names and metadata, which all kinds share. Nothing here reads a spec.
 
-use std::{collections::BTreeMap, fmt, ops::Deref, sync::Arc};
+use std::{borrow::Cow, cmp::Ordering, collections::BTreeMap, fmt, ops::Deref, sync::Arc};
 
 use jiff::Timestamp;
 use routewright_crds::PREFIX;
@@ -17,11 +17,6 @@ use crate::markers::REQUIRE_AUTHENTICATION;
 /// API group of Gateway API.
 pub const GATEWAY_GROUP: &str = "gateway.networking.k8s.io";
 
-/// Begins the name of a port owner. No route has a colon in its name.
-const PORT_OWNER: &str = "gateway:";
-/// The same for a SecurityPolicy.
-const POLICY_OWNER: &str = "policy:";
-
 /// Where objects of a kind live.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
@@ -31,50 +26,124 @@ pub enum Scope {
     Namespaced,
 }
 
-/// Namespace and name. Ordered by namespace, then name, as Gateway API breaks ties.
+/// Namespace, name and kind. Ordered by namespace, then name, as Gateway API breaks ties.
 ///
 /// Clones share the text, because the model names each route and its Gateway in many indexes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Key(Arc<KeyParts>);
 
-/// The text of a [`Key`].
-#[derive(Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
+/// Tells apart the owners of Tyk's documents. They share the indexes of the model and of sync, and may share a name.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub enum KeyKind {
+    /// An HTTPRoute, or an object in a place that holds only one kind, such as the Service of a backend.
+    #[default]
+    Plain,
+    /// A GRPCRoute.
+    GrpcRoute,
+    /// A Gateway as the owner of its port APIs.
+    PortOwner,
+    /// A SecurityPolicy as the owner of its documents.
+    PolicyOwner,
+}
+
+impl KeyKind {
+    /// Returns the kind of key for the `kind` of a manifest or a reference.
+    pub fn of(kind: &str) -> Self {
+        match kind {
+            "GRPCRoute" => Self::GrpcRoute,
+            _ => Self::Plain,
+        }
+    }
+
+    /// Returns the text that precedes the name in stored data. No object has a colon in its name.
+    fn stored_prefix(self) -> Option<&'static str> {
+        match self {
+            Self::Plain | Self::GrpcRoute => None,
+            Self::PortOwner => Some("gateway:"),
+            Self::PolicyOwner => Some("policy:"),
+        }
+    }
+}
+
+/// The content of a [`Key`].
+#[derive(Debug, Default, PartialEq, Eq, Hash)]
 pub struct KeyParts {
     /// Namespace; empty for a cluster-scoped object.
     pub namespace: String,
     /// Name.
     pub name: String,
-    /// The key names a GRPCRoute. Both kinds of route share all indexes, and may share a name.
-    pub is_grpc: bool,
+    /// Kind.
+    pub kind: KeyKind,
+}
+
+impl KeyParts {
+    /// Returns the name that API ids, the owners in documents and logs use.
+    pub fn stored_name(&self) -> Cow<'_, str> {
+        match self.kind.stored_prefix() {
+            Some(prefix) => Cow::Owned(format!("{prefix}{}", self.name)),
+            None => Cow::Borrowed(&self.name),
+        }
+    }
+}
+
+impl Ord for KeyParts {
+    fn cmp(&self, other: &Self) -> Ordering {
+        match self.namespace.cmp(&other.namespace) {
+            Ordering::Equal if self.kind == other.kind => self.name.cmp(&other.name),
+            Ordering::Equal => (self.stored_name(), self.kind).cmp(&(other.stored_name(), other.kind)),
+            unequal => unequal,
+        }
+    }
+}
+
+impl PartialOrd for KeyParts {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 impl Key {
     /// A namespaced name.
     pub fn new(namespace: impl Into<String>, name: impl Into<String>) -> Self {
-        Self::of_route(false, namespace, name)
+        Self::of_kind(KeyKind::Plain, namespace, name)
     }
 
-    /// Names a GRPCRoute, or else an HTTPRoute.
-    pub fn of_route(is_grpc: bool, namespace: impl Into<String>, name: impl Into<String>) -> Self {
+    /// A namespaced name with its kind.
+    pub fn of_kind(kind: KeyKind, namespace: impl Into<String>, name: impl Into<String>) -> Self {
         Self(Arc::new(KeyParts {
             namespace: namespace.into(),
             name: name.into(),
-            is_grpc,
+            kind,
         }))
     }
 
-    /// Returns the kind of the route that this key names.
-    pub fn route_kind(&self) -> &'static str {
-        if self.is_grpc { "GRPCRoute" } else { "HTTPRoute" }
+    /// Reads a [stored name](KeyParts::stored_name) of any owner but a GRPCRoute, whose kind is stored beside its name.
+    pub(crate) fn from_stored(namespace: impl Into<String>, stored: &str) -> Self {
+        let (kind, name) = [KeyKind::PortOwner, KeyKind::PolicyOwner]
+            .into_iter()
+            .find_map(|kind| Some((kind, stored.strip_prefix(kind.stored_prefix()?)?)))
+            .unwrap_or((KeyKind::Plain, stored));
+        Self::of_kind(kind, namespace, name)
     }
 
-    /// Returns `Kind namespace/name` of a route, or of the Gateway or the SecurityPolicy that an owner stands for.
-    pub fn route_title(&self) -> String {
-        match (self.find_gateway(), self.find_policy()) {
-            (Some(gateway), _) => format!("Gateway {gateway}"),
-            (_, Some(policy)) => format!("SecurityPolicy {policy}"),
-            _ => format!("{} {self}", self.route_kind()),
+    /// Returns the Kubernetes kind of the route or other owner that this key names.
+    pub fn owner_kind(&self) -> &'static str {
+        match self.kind {
+            KeyKind::Plain => "HTTPRoute",
+            KeyKind::GrpcRoute => "GRPCRoute",
+            KeyKind::PortOwner => "Gateway",
+            KeyKind::PolicyOwner => "SecurityPolicy",
         }
+    }
+
+    /// Returns `Kind namespace/name` of a route or other owner.
+    pub fn route_title(&self) -> String {
+        format!("{} {}", self.owner_kind(), self.with_kind(KeyKind::Plain))
+    }
+
+    /// Returns the same namespace and name with another kind.
+    pub(crate) fn with_kind(&self, kind: KeyKind) -> Self {
+        Self::of_kind(kind, &self.namespace, &self.name)
     }
 
     /// Names an object that is no GRPCRoute.
@@ -88,22 +157,22 @@ impl Key {
 
     /// Returns the key under which this SecurityPolicy owns its documents. Sync treats it like the key of a route.
     pub fn to_policy_owner(&self) -> Self {
-        Self::new(&self.namespace, format!("{POLICY_OWNER}{}", self.name))
+        self.with_kind(KeyKind::PolicyOwner)
     }
 
     /// Returns the SecurityPolicy of a policy owner; `None` for any other key.
     pub fn find_policy(&self) -> Option<Self> {
-        Some(Self::new(&self.namespace, self.name.strip_prefix(POLICY_OWNER)?))
+        (self.kind == KeyKind::PolicyOwner).then(|| self.with_kind(KeyKind::Plain))
     }
 
     /// Returns the key under which this Gateway owns its port APIs. Sync treats it like the key of a route.
     pub fn to_port_owner(&self) -> Self {
-        Self::new(&self.namespace, format!("{PORT_OWNER}{}", self.name))
+        self.with_kind(KeyKind::PortOwner)
     }
 
     /// Returns the Gateway of a port owner; `None` for any other key.
     pub fn find_gateway(&self) -> Option<Self> {
-        Some(Self::new(&self.namespace, self.name.strip_prefix(PORT_OWNER)?))
+        (self.kind == KeyKind::PortOwner).then(|| self.with_kind(KeyKind::Plain))
     }
 
     /// A cluster-scoped name.
@@ -123,9 +192,9 @@ impl Deref for Key {
 impl fmt::Display for Key {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.namespace.is_empty() {
-            f.write_str(&self.name)
+            f.write_str(&self.stored_name())
         } else {
-            write!(f, "{}/{}", self.namespace, self.name)
+            write!(f, "{}/{}", self.namespace, self.stored_name())
         }
     }
 }
@@ -229,4 +298,26 @@ pub(super) fn read_labels(object: &Value) -> BTreeMap<String, String> {
         .entries()
         .filter_map(|(name, label)| Some((name.to_owned(), label.text()?.to_owned())))
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_owner_is_stored_and_sorted_with_the_prefix_of_its_kind() {
+        let edge = Key::new("n", "edge");
+        let keys = [
+            (edge.clone(), "edge", "HTTPRoute n/edge"),
+            (edge.to_port_owner(), "gateway:edge", "Gateway n/edge"),
+            (Key::new("n", "home"), "home", "HTTPRoute n/home"),
+            (edge.to_policy_owner(), "policy:edge", "SecurityPolicy n/edge"),
+        ];
+        for (key, stored, title) in &keys {
+            assert_eq!(key.to_string(), format!("n/{stored}"));
+            assert_eq!(Key::from_stored("n", stored), *key);
+            assert_eq!(key.route_title(), *title);
+        }
+        assert!(keys.is_sorted());
+    }
 }

@@ -40,7 +40,7 @@ pub use definition::TykOasApiDefinition;
 pub use gateway::Gateway;
 pub use grant::ReferenceGrant;
 pub use listener_set::ListenerSet;
-pub use meta::{GATEWAY_GROUP, Key, KeyParts, Meta, Scope};
+pub use meta::{GATEWAY_GROUP, Key, KeyKind, KeyParts, Meta, Scope};
 pub(crate) use problem::Quoted;
 pub use problem::{DecodeError, Problem};
 pub(crate) use reconcile_kit::hex::hex;

@@ -3,7 +3,7 @@
 use serde_json::{Map, Value};
 
 use crate::{
-    objects::{Key, document},
+    objects::{Key, KeyKind, document},
     verdict::ApiPlan,
 };
 
@@ -88,15 +88,16 @@ pub fn identity(plan: &ApiPlan) -> String {
 
 /// Computes [`identity`] without a plan, and so without a connection.
 pub fn identity_of(route: &Key, gateway: &Key, host: Option<&str>, path: &str) -> String {
+    let name = route.stored_name();
     let fields = [
         route.namespace.as_str(),
-        &route.name,
+        &name,
         path,
         &gateway.namespace,
         &gateway.name,
         host.unwrap_or_default(),
     ];
-    let kind = route.is_grpc.then(|| route.route_kind());
+    let kind = (route.kind == KeyKind::GrpcRoute).then(|| route.owner_kind());
     format!(
         "{ID}{}",
         crate::digest::hash_fields(fields.into_iter().chain(kind), 10)

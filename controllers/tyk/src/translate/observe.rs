@@ -68,7 +68,7 @@ fn list_labels(plan: &ApiPlan) -> Labels {
         .zip([gateway.namespace.as_str(), &gateway.name]);
     let of_route = ROUTE_LABELS
         .into_iter()
-        .zip([route.namespace.as_str(), &route.name, route.route_kind()]);
+        .zip([route.namespace.as_str(), &route.name, route.owner_kind()]);
     let all = of_gateway.chain(of_route.filter(|_| !is_shared));
     all.map(|(label, value)| (label, value.to_owned())).collect()
 }

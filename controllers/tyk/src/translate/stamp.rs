@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::api::{OasApi, canonical};
-use crate::objects::{Key, hex};
+use crate::objects::{Key, KeyKind, hex};
 
 /// Root key with the owner.
 pub const OWNER: &str = "x-routewright-owner";
@@ -35,20 +35,28 @@ impl Owner {
                 .as_str()
                 .map(ToOwned::to_owned)
         };
-        let is_grpc = text(&["route", "kind"]).is_some();
+        let (namespace, name) = (text(&["route", "namespace"])?, text(&["route", "name"])?);
+        let route = match text(&["route", "kind"]) {
+            Some(_) => Key::of_kind(KeyKind::GrpcRoute, namespace, name),
+            None => Key::from_stored(namespace, &name),
+        };
         Some(Self {
             cluster: text(&["cluster"])?,
             controller: text(&["controller"])?,
-            route: Key::of_route(is_grpc, text(&["route", "namespace"])?, text(&["route", "name"])?),
+            route,
             uid: text(&["route", "uid"])?,
         })
     }
 
     pub(crate) fn value(&self) -> Value {
-        let mut route = json!({"namespace": self.route.namespace, "name": self.route.name, "uid": self.uid});
-        // The owner of an HTTPRoute's API has no kind.
-        if let Some(fields) = route.as_object_mut().filter(|_| self.route.is_grpc) {
-            fields.insert("kind".to_owned(), self.route.route_kind().into());
+        let mut route =
+            json!({"namespace": self.route.namespace, "name": self.route.stored_name(), "uid": self.uid});
+        // Only a GRPCRoute has this field.
+        if let Some(fields) = route
+            .as_object_mut()
+            .filter(|_| self.route.kind == KeyKind::GrpcRoute)
+        {
+            fields.insert("kind".to_owned(), self.route.owner_kind().into());
         }
         json!({"cluster": self.cluster, "controller": self.controller, "route": route})
     }

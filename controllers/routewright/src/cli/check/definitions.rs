@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use routewright_tyk::{
     Settings,
     model::{AppliedDefinition, Model},
-    objects::{Event, Key, Object},
+    objects::{Event, Key, KeyKind, Object},
 };
 use serde_json::Value;
 
@@ -103,9 +103,8 @@ fn judge_routes(input: &Attachments<'_>, settings: Settings) -> Vec<Link> {
     model.apply_all(objects.map(|object| Event::Seen(Box::new(object))));
     let mut links = Vec::new();
     for route in &input.routes {
-        let is_grpc = route.text("kind") == kinds::GRPC_ROUTE.name;
-        let key = Key::of_route(
-            is_grpc,
+        let key = Key::of_kind(
+            KeyKind::of(route.text("kind")),
             route.text("metadata.namespace"),
             route.text("metadata.name"),
         );

@@ -10,7 +10,7 @@ use kube::{
 use reconcile_kit::{ErrorClass, error::classify, pruned::Pruned};
 use routewright_tyk::{
     extension::{Extension, Extensions},
-    objects::{GATEWAY_GROUP, Key},
+    objects::{GATEWAY_GROUP, Key, KeyKind},
 };
 use serde_json::{Value, json};
 
@@ -62,7 +62,7 @@ impl<'a> Objects<'a> {
     /// Returns the key of a route of this kind.
     pub(super) fn name_route(&self, route: &DynamicObject) -> Key {
         let namespace = route.namespace().unwrap_or_default();
-        Key::of_route(self.resource.kind == "GRPCRoute", namespace, route.name_any())
+        Key::of_kind(KeyKind::of(&self.resource.kind), namespace, route.name_any())
     }
 
     fn api(&self, namespace: &str) -> Api<Pruned<DynamicObject>> {

@@ -12,7 +12,7 @@ use routewright_tyk::{
     extension::Extension,
     model::Model,
     objects::{
-        DecodeError, Event, GATEWAY_GROUP, Gateway, GatewayClass, HttpRoute, Key, Object, TYK_GROUP,
+        DecodeError, Event, GATEWAY_GROUP, Gateway, GatewayClass, HttpRoute, Key, KeyKind, Object, TYK_GROUP,
         TykOasApiDefinition,
     },
 };
@@ -30,8 +30,8 @@ pub(super) async fn find_their_definitions(
     for definition in decode_all(definitions, TykOasApiDefinition::decode).filter(|d| !d.targets.is_empty()) {
         for target in &definition.targets {
             if target.group == GATEWAY_GROUP && matches!(target.kind.as_str(), "HTTPRoute" | "GRPCRoute") {
-                routes.insert(Key::of_route(
-                    target.kind == "GRPCRoute",
+                routes.insert(Key::of_kind(
+                    KeyKind::of(&target.kind),
                     &definition.meta.key.namespace,
                     &target.name,
                 ));
@@ -52,9 +52,9 @@ pub(super) async fn find_their_definitions(
     Objects::of_gateway_api(client, "Gateway")
         .for_each_page(async |page| objects.extend(decode_all(&page, Gateway::decode).map(Object::Gateway)))
         .await?;
-    for (api, is_grpc) in kinds.iter().zip([false, true]) {
-        if routes.iter().any(|route| route.is_grpc == is_grpc) {
-            let decode = if is_grpc {
+    for (api, kind) in kinds.iter().zip([KeyKind::Plain, KeyKind::GrpcRoute]) {
+        if routes.iter().any(|route| route.kind == kind) {
+            let decode = if kind == KeyKind::GrpcRoute {
                 HttpRoute::decode_grpc
             } else {
                 HttpRoute::decode

@@ -10,15 +10,15 @@ use reconcile_kit::status::progress::RECONCILING;
 pub use routewright_tyk::controllers::gatewayclass::FINALIZER as CLASS_FINALIZER;
 use routewright_tyk::{
     annotation::TykPlace,
-    controllers::last_served::RECONCILED,
     controllers::{
         connectivity::{CONNECTED, is_own_condition},
         definition::owns_accepted,
+        last_served::RECONCILED,
     },
     extension::{Extension, Extensions},
     markers,
     model::INSECURE_MODE,
-    objects::{Key, ListenerSet, TYK_GROUP, managed::DATA_PLANE_READY},
+    objects::{Key, KeyKind, ListenerSet, TYK_GROUP, managed::DATA_PLANE_READY},
     sync::REPLICAS_IN_SYNC,
 };
 use serde_json::{Map, Value, json};
@@ -165,9 +165,9 @@ impl Cleaner<'_> {
             }
 
             version = api.patch_metadata(&key, metadata.into()).await?;
-            match key.is_grpc {
-                true => self.report.grpc_routes += usize::from(held),
-                false => self.report.routes += usize::from(held),
+            match key.kind {
+                KeyKind::GrpcRoute => self.report.grpc_routes += usize::from(held),
+                _ => self.report.routes += usize::from(held),
             }
             // A deleted route is gone with its last finalizer.
             if route.meta().deletion_timestamp.is_some() && rest.is_empty() {

@@ -27,7 +27,7 @@ use routewright_tyk::{
     controllers::httproute::format_parent_ref,
     extension::Extension,
     model::{Model, judge_filter},
-    objects::{Event, Key, Kind, Object, route::ParentRef},
+    objects::{Event, Key, KeyKind, Kind, Object, route::ParentRef},
     translate::{translate, translate_port},
     verdict::{Notice, ParentVerdict, PortDemand, RouteVerdict},
 };
@@ -177,11 +177,7 @@ pub fn answer(found: Vec<Found>, settings: &Settings) -> Result<Answer, Vec<Stri
 }
 
 fn find_route(input: &Input, model: &Model, route: &Key) -> NamedRoute {
-    let kind = if route.is_grpc {
-        Kind::GrpcRoute
-    } else {
-        Kind::HttpRoute
-    };
+    let kind = Kind::of_route(route);
     match model.route(route) {
         Some(verdict) => NamedRoute::Ours(Arc::new(verdict.clone())),
         None if input.objects.contains_key(&(kind, route.clone())) => NamedRoute::Foreign,
@@ -326,7 +322,7 @@ impl Answer {
                 Ok(api) => self.apis.push(Api {
                     id: api.id,
                     route: plan.route.to_string(),
-                    route_kind: key.is_grpc.then(|| key.route_kind()),
+                    route_kind: (key.kind == KeyKind::GrpcRoute).then(|| key.owner_kind()),
                     gateway: plan.gateway.to_string(),
                     host: plan.host.clone(),
                     path: plan.path.clone(),
@@ -396,7 +392,7 @@ impl Answer {
                 true => format!("{kind} {key} gets no status: no route of the input uses its Service"),
                 false => format!("{kind} {key} is ignored, so its Service gets plain text: enable the extension backend-tls"),
             }),
-            Some(Object::HttpRoute(route)) if key.is_grpc && !settings.extensions.has(Extension::GrpcRoutes) => {
+            Some(Object::HttpRoute(route)) if key.kind == KeyKind::GrpcRoute && !settings.extensions.has(Extension::GrpcRoutes) => {
                 let mut gateways = route.parents.iter().filter_map(|parent| gateway_of(parent, key, input));
                 self.rejected |= gateways.any(|gateway| model.gateway(&gateway).is_some());
                 self.notes.push(format!("{kind} {key} is not served: enable the extension grpc-routes"));

@@ -788,7 +788,7 @@ async fn grpc_routes_and_policies_are_cleaned_also_after_their_extensions_were_d
     let jobs = tyk.jobs.lock().unwrap();
     let owners: BTreeSet<_> = jobs
         .iter()
-        .map(|job| (job.owner.route.route_kind(), job.remove[0].clone()))
+        .map(|job| (job.owner.route.owner_kind(), job.remove[0].clone()))
         .collect();
     assert_eq!(
         owners,

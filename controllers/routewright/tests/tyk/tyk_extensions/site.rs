@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, net::SocketAddr};
 use routewright_tyk::{
     Settings,
     model::{LIMITED, Model},
-    objects::{Event, Key, Kind, Object},
+    objects::{Event, Key, KeyKind, Kind, Object},
     translate::{identity, translate},
     verdict::RouteVerdict,
 };
@@ -156,10 +156,16 @@ impl Cluster {
 
     /// Lists the conditions of all routes that are not served in full.
     pub(crate) fn list_troubles(&self) -> Vec<String> {
-        let conditions = self
-            .model
-            .routes()
-            .map(|(key, _)| self.conditions(&format!("{}{key}", if key.is_grpc { "grpc:" } else { "" })));
+        let conditions = self.model.routes().map(|(key, _)| {
+            self.conditions(&format!(
+                "{}{key}",
+                if key.kind == KeyKind::GrpcRoute {
+                    "grpc:"
+                } else {
+                    ""
+                }
+            ))
+        });
         let is_good = |line: &str| {
             let good = [
                 "Accepted=Accepted",
@@ -190,7 +196,12 @@ impl Cluster {
 /// Reads `namespace/name`, or `grpc:namespace/name` for a GRPCRoute.
 pub(crate) fn parse_key(key: &str) -> Key {
     let (namespace, name) = key.trim_start_matches("grpc:").split_once('/').unwrap();
-    Key::of_route(key.starts_with("grpc:"), namespace, name)
+    let kind = if key.starts_with("grpc:") {
+        KeyKind::GrpcRoute
+    } else {
+        KeyKind::Plain
+    };
+    Key::of_kind(kind, namespace, name)
 }
 
 /// A cluster whose documents are in a gateway.

@@ -164,7 +164,7 @@ impl Controller for SecurityPolicyController {
             let id = policy.status.as_ref().and_then(|status| status.pol_id.clone());
             return report.field("pol_id", StatusField::Set(id.unwrap_or_default().into()));
         };
-        let link = |route: &Key| json!({"kind": route.route_kind(), "namespace": route.namespace, "name": route.name});
+        let link = |route: &Key| json!({"kind": route.owner_kind(), "namespace": route.namespace, "name": route.name});
         let linked = match granted.routes.is_empty() {
             true => StatusField::Clear,
             false => StatusField::Set(granted.routes.iter().map(link).collect::<Value>()),

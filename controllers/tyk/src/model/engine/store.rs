@@ -7,8 +7,9 @@ use crate::{
     model::common::maps::{regroup, set_entry},
     objects::{
         AuthenticationFilter, BackendTlsPolicy, ConfigMap, EndpointSlice, Event, GATEWAY_GROUP, Gateway,
-        GatewayClass, HttpRoute, Key, Kind, ListenerSet, Namespace, Object, OperatorContext, ReferenceGrant,
-        Secret, Service, TYK_GROUP, TykOasApiDefinition, class::ParametersRef, definition::TargetRef,
+        GatewayClass, HttpRoute, Key, KeyKind, Kind, ListenerSet, Namespace, Object, OperatorContext,
+        ReferenceGrant, Secret, Service, TYK_GROUP, TykOasApiDefinition, class::ParametersRef,
+        definition::TargetRef,
     },
 };
 
@@ -48,8 +49,8 @@ pub(in crate::model) fn target(definition: &Key, reference: &TargetRef) -> Optio
     if reference.group != GATEWAY_GROUP {
         return None;
     }
-    let key = Key::of_route(
-        reference.kind == "GRPCRoute",
+    let key = Key::of_kind(
+        KeyKind::of(&reference.kind),
         &definition.namespace,
         &reference.name,
     );

@@ -6,7 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use crate::objects::Key;
+use crate::objects::{Key, KeyKind};
 
 /// The hosts that one parent of a route wants. Ordered by precedence.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -25,7 +25,7 @@ pub(in crate::model) struct Bid {
 struct Stake {
     gateway: Key,
     listener: usize,
-    is_grpc: bool,
+    kind: KeyKind,
     /// Backwards and without a wildcard's star, so that all hosts under a wildcard begin with it. Empty for any host.
     host: String,
 }
@@ -39,11 +39,11 @@ fn reverse(host: Option<&str>) -> String {
 }
 
 impl Bid {
-    fn list_stakes(&self, is_grpc: bool) -> impl Iterator<Item = Stake> {
+    fn list_stakes(&self, kind: KeyKind) -> impl Iterator<Item = Stake> {
         self.hosts.iter().map(move |(listener, host)| Stake {
             gateway: self.gateway.clone(),
             listener: *listener,
-            is_grpc,
+            kind,
             host: reverse(host.as_deref()),
         })
     }
@@ -69,7 +69,11 @@ impl Rivals {
     /// Lists the bids of the other kind that overlap this one.
     fn list_opponents(&self, bid: &Bid) -> BTreeSet<Arc<Bid>> {
         let mut opponents = BTreeSet::new();
-        for stake in bid.list_stakes(!bid.route.is_grpc) {
+        let other_kind = match bid.route.kind {
+            KeyKind::GrpcRoute => KeyKind::Plain,
+            _ => KeyKind::GrpcRoute,
+        };
+        for stake in bid.list_stakes(other_kind) {
             let wider = stake
                 .host
                 .match_indices('.')
@@ -81,8 +85,8 @@ impl Rivals {
                     ..stake.clone()
                 };
                 let overlaps = |(other, _): &&(Stake, _)| {
-                    (&other.gateway, other.listener, other.is_grpc)
-                        == (&stake.gateway, stake.listener, stake.is_grpc)
+                    (&other.gateway, other.listener, other.kind)
+                        == (&stake.gateway, stake.listener, stake.kind)
                         && (other.host == host || (is_wide && other.host.starts_with(host)))
                 };
                 let found = self.stakes.range((first, None)..).take_while(overlaps);
@@ -103,7 +107,7 @@ impl Rivals {
             return;
         }
         for bid in old {
-            for stake in bid.list_stakes(bid.route.is_grpc) {
+            for stake in bid.list_stakes(bid.route.kind) {
                 self.stakes.remove(&(stake, Some(Arc::clone(bid))));
             }
             self.unsettled.remove(bid);
@@ -112,7 +116,7 @@ impl Rivals {
             self.unsettle_younger(bid);
         }
         for bid in new {
-            let stakes = bid.list_stakes(bid.route.is_grpc);
+            let stakes = bid.list_stakes(bid.route.kind);
             self.stakes
                 .extend(stakes.map(|stake| (stake, Some(Arc::clone(bid)))));
             self.unsettled.insert(Arc::clone(bid));
@@ -150,10 +154,10 @@ impl Rivals {
 mod tests {
     use super::*;
 
-    fn bid(created: i64, is_grpc: bool, host: Option<&str>) -> [Arc<Bid>; 1] {
+    fn bid(created: i64, kind: KeyKind, host: Option<&str>) -> [Arc<Bid>; 1] {
         [Arc::new(Bid {
             created,
-            route: Key::of_route(is_grpc, "n", created.to_string()),
+            route: Key::of_kind(kind, "n", created.to_string()),
             parent: 0,
             gateway: Key::new("n", "edge"),
             hosts: vec![(0, host.map(str::to_owned))],
@@ -169,8 +173,8 @@ mod tests {
             .flat_map(|one| hosts.iter().map(move |other| (*one, *other)))
         {
             let mut rivals = Rivals::default();
-            rivals.replace(&[], &bid(1, false, one));
-            rivals.replace(&[], &bid(2, true, other));
+            rivals.replace(&[], &bid(1, KeyKind::Plain, one));
+            rivals.replace(&[], &bid(2, KeyKind::GrpcRoute, other));
             let meet = one == other || crate::model::common::hostname::overlap(one, other);
             assert_eq!(rivals.settle().len(), usize::from(meet), "{one:?} {other:?}");
         }
@@ -180,11 +184,19 @@ mod tests {
     fn a_change_unsettles_only_the_bids_that_it_overlaps() {
         let mut rivals = Rivals::default();
         for n in 1..1_000 {
-            rivals.replace(&[], &bid(n, n % 2 == 0, Some(&format!("h{n}.example.com"))));
+            let kind = if n % 2 == 0 {
+                KeyKind::GrpcRoute
+            } else {
+                KeyKind::Plain
+            };
+            rivals.replace(&[], &bid(n, kind, Some(&format!("h{n}.example.com"))));
         }
         assert!(rivals.settle().is_empty());
-        rivals.replace(&[], &bid(0, false, Some("h2.example.com")));
+        rivals.replace(&[], &bid(0, KeyKind::Plain, Some("h2.example.com")));
         assert_eq!(rivals.unsettled.len(), 2);
-        assert_eq!(Vec::from_iter(rivals.settle()), [Key::of_route(true, "n", "2")]);
+        assert_eq!(
+            Vec::from_iter(rivals.settle()),
+            [Key::of_kind(KeyKind::GrpcRoute, "n", "2")]
+        );
     }
 }

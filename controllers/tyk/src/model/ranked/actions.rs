@@ -20,7 +20,7 @@ use crate::{
         },
     },
     objects::{
-        HttpRoute,
+        HttpRoute, KeyKind,
         route::{BackendRef, Filters, HeaderEdit, Match, PathRewrite, Redirect, Rule},
     },
     ranked::{
@@ -159,15 +159,12 @@ impl ActionPlanner<'_> {
             |one: &BackendRef| backend::speaks_websocket(self.view, &self.route.meta.key, one);
         action.has_websockets = rule.backends.iter().any(speaks_websocket);
         action.leaf.interleaves = self.view.settings.extensions.has(Extension::EvenWeights);
-        action.leaf.grpc =
-            self.route
-                .meta
-                .key
-                .is_grpc
-                .then_some(match self.gateway.abilities.raw_header_names {
-                    true => CallType::Original,
-                    false => CallType::Fixed,
-                });
+        action.leaf.grpc = (self.route.meta.key.kind == KeyKind::GrpcRoute).then_some(
+            match self.gateway.abilities.raw_header_names {
+                true => CallType::Original,
+                false => CallType::Fixed,
+            },
+        );
         let mut actions = self.plan_backends(action, rule, resolved)?;
         // On a hop, the script sees the request as the backend gets it, and is apart from the plugins of a definition.
         let live = mirrors::list_live(rule, resolved, |one| {
@@ -246,7 +243,9 @@ impl ActionPlanner<'_> {
                 "sessionPersistence: needs backends that all speak one protocol, without appProtocol https or a BackendTLSPolicy".to_owned(),
             );
         }
-        match secure.filter(|_| self.route.meta.key.is_grpc && !self.gateway.abilities.has_http2) {
+        match secure
+            .filter(|_| self.route.meta.key.kind == KeyKind::GrpcRoute && !self.gateway.abilities.has_http2)
+        {
             Some(Backend { index, .. }) => Err(format!(
                 "backendRefs[{index}]: gRPC over TLS needs proxy_enable_http2 in Tyk, and spec.gateway.http2 {CONTEXT}"
             )),

@@ -13,7 +13,7 @@ use crate::{
         gateway::reference_grants,
     },
     objects::{
-        BackendTlsPolicy, EndpointSlice, HttpRoute, Key, Service,
+        BackendTlsPolicy, EndpointSlice, HttpRoute, Key, KeyKind, Service,
         core::ServicePort,
         route::{BackendRef, Mirror, Rule},
         text::is_label,
@@ -64,7 +64,7 @@ pub(in crate::model) fn resolve_all(view: &View<'_>, route: &HttpRoute) -> Vec<V
     let resolve_rule = |rule: &Rule| {
         let all = list_references(view, rule);
         // One HTTP/2 connection to a cluster IP reaches one Pod only.
-        let is_by_pod = route.meta.key.is_grpc || rule.session.is_some();
+        let is_by_pod = route.meta.key.kind == KeyKind::GrpcRoute || rule.session.is_some();
         all.map(|backend| resolve(view, &route.meta.key, backend, is_by_pod))
             .collect()
     };
@@ -159,7 +159,7 @@ fn find_service<'a>(
     let key = backend.target(route);
     reference_grants::require_grant(
         view,
-        (route.route_kind(), &route.namespace),
+        (route.owner_kind(), &route.namespace),
         (&backend.group, &backend.kind, &key),
     )?;
     if !backend.group.is_empty() || backend.kind != "Service" {
@@ -237,8 +237,8 @@ fn read_protocol(view: &View<'_>, route: &Key, protocol: &str) -> Result<Transpo
         ("https" | SECURE_WEBSOCKET, _) => {
             Err("TLS to a backend is not supported (or enable the extension backend-tls)")
         }
-        ("" | "http" | H2C, _) if route.is_grpc => Ok(Transport::H2c),
-        _ if route.is_grpc => Err("a GRPCRoute needs grpc, kubernetes.io/h2c or none"),
+        ("" | "http" | H2C, _) if route.kind == KeyKind::GrpcRoute => Ok(Transport::H2c),
+        _ if route.kind == KeyKind::GrpcRoute => Err("a GRPCRoute needs grpc, kubernetes.io/h2c or none"),
         ("" | "http", _) | (WEBSOCKET, true) => Ok(Transport::Http),
         (H2C, true) => Ok(Transport::H2c),
         (H2C | WEBSOCKET, false) => Err("only http is supported (or enable the extension backend-protocols)"),

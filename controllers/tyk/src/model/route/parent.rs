@@ -16,7 +16,7 @@ use crate::{
         precedence::route_kinds::Bid,
     },
     objects::{
-        HttpRoute, Key,
+        HttpRoute, Key, KeyKind,
         route::{ParentRef, Rule},
     },
     verdict::Disposition,
@@ -272,7 +272,7 @@ fn attach_listeners(
         &set.unwrap_or(&draft.gateway).namespace,
         &route.meta.key.namespace,
     );
-    let kind = route.meta.key.route_kind();
+    let kind = route.meta.key.owner_kind();
     let (admitting, others): (Vec<_>, Vec<_>) = selected.into_iter().partition(|(_, l)| {
         l.kinds.contains(&kind) && label_selector::admits(view, &l.namespaces, own, namespace)
     });
@@ -280,7 +280,12 @@ fn attach_listeners(
         let against = others.iter().map(|(_, l)| {
             let why = match &l.broken {
                 Some(("UnsupportedProtocol", why)) => why,
-                _ if route.meta.key.is_grpc && l.secure && !gateway.abilities.has_http2 => NO_GRPC_OVER_TLS,
+                _ if route.meta.key.kind == KeyKind::GrpcRoute
+                    && l.secure
+                    && !gateway.abilities.has_http2 =>
+                {
+                    NO_GRPC_OVER_TLS
+                }
                 _ if !l.kinds.contains(&kind) => "allowedRoutes.kinds names others",
                 _ => "allowedRoutes.namespaces names others",
             };
@@ -288,7 +293,7 @@ fn attach_listeners(
         });
         let message = format!(
             "no listener of {name} admits {} of namespace {}: {}",
-            if route.meta.key.is_grpc {
+            if route.meta.key.kind == KeyKind::GrpcRoute {
                 "a GRPCRoute"
             } else {
                 "an HTTPRoute"

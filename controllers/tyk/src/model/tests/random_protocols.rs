@@ -7,7 +7,7 @@ use super::{
     random::{self, Random},
 };
 use crate::objects::{
-    BackendTlsPolicy, Event, Gateway, Key, Kind, Object,
+    BackendTlsPolicy, Event, Gateway, Key, KeyKind, Kind, Object,
     data_planes::{DataPlaneEntry, GatewaySelection, PortMapping},
     route::SessionCookie,
 };
@@ -17,7 +17,7 @@ const POLICIES: [&str; 2] = ["p1", "p2"];
 
 fn build_grpc_route(r: &mut Random, (namespace, name): (&str, &str)) -> Object {
     let mut route = random::route_object(r, namespace, name);
-    route.meta.key = Key::of_route(true, namespace, name);
+    route.meta.key = Key::of_kind(KeyKind::GrpcRoute, namespace, name);
     for rule in &mut route.rules {
         rule.filters_mut().redirect = None;
         rule.filters_mut().rewrite = None;
@@ -109,7 +109,10 @@ pub(super) fn objects(r: &mut Random) -> Vec<Object> {
 pub(super) fn event(r: &mut Random) -> Event {
     let (route, policy) = (r.of(&GRPC_ROUTES), r.of(&POLICIES));
     match r.below(20) {
-        0 => Event::Gone(Kind::GrpcRoute, Key::of_route(true, route.0, route.1)),
+        0 => Event::Gone(
+            Kind::GrpcRoute,
+            Key::of_kind(KeyKind::GrpcRoute, route.0, route.1),
+        ),
         1 => Event::Gone(Kind::BackendTlsPolicy, key("shop", policy)),
         2..=4 => seen(build_grpc_route(r, route)),
         5 | 6 => seen(build_policy(r, policy)),

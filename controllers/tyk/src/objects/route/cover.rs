@@ -4,16 +4,19 @@
 use serde_json::Value;
 
 use super::{Match, Refinement};
-use crate::objects::text::{self, PathUse};
+use crate::objects::{
+    KeyKind,
+    text::{self, PathUse},
+};
 
 /// Stands for a run of characters that a document may be unable to hold.
 const OTHER_CHARACTERS: &str = "[^0-9A-Za-z/]+";
 
 /// Covers an entry of `matches` whose path is refused. A pattern without a literal beginning could mean any path, and gets a
 /// cover only if `may_take_host`.
-pub(super) fn cover_refused(written: &Value, is_grpc: bool, may_take_host: bool) -> Option<Match> {
+pub(super) fn cover_refused(written: &Value, kind: KeyKind, may_take_host: bool) -> Option<Match> {
     let read = |pointer| written.pointer(pointer).and_then(Value::as_str);
-    let pattern = if is_grpc {
+    let pattern = if kind == KeyKind::GrpcRoute {
         let [service, method] = ["/method/service", "/method/method"].map(|at| read(at).unwrap_or("[^/]+"));
         format!("/{service}/{method}")
     } else {
@@ -132,7 +135,7 @@ mod tests {
             (REGEX, r"/a/bc?(\pL|d)", "/a", "/a/bd", "/a/c"),
         ] {
             let written = json!({"path": {"type": type_, "value": value}});
-            let cover = cover_refused(&written, false, false).unwrap();
+            let cover = cover_refused(&written, KeyKind::Plain, false).unwrap();
             let pattern = cover.refinement.unwrap().regex.clone().unwrap();
             check_pattern(&pattern).unwrap();
             let regex = regex::Regex::new(&format!("^(?:{pattern})$")).unwrap();
@@ -145,9 +148,9 @@ mod tests {
     fn a_pattern_without_a_literal_beginning_is_covered_only_on_request() {
         for value in [r"(?i)/a\pL", r"/a|/b\pL", r"/\pL"] {
             let written = json!({"path": {"type": "RegularExpression", "value": value}});
-            assert_eq!(cover_refused(&written, false, false), None, "{value}");
+            assert_eq!(cover_refused(&written, KeyKind::Plain, false), None, "{value}");
             let everything = build_match("/", "/.*".to_owned());
-            assert_eq!(cover_refused(&written, false, true), Some(everything));
+            assert_eq!(cover_refused(&written, KeyKind::Plain, true), Some(everything));
         }
     }
 
@@ -156,6 +159,6 @@ mod tests {
         let written =
             json!({"method": {"type": "RegularExpression", "service": r"shop\.Admin", "method": r"\pL+"}});
         let service = build_match("/shop.Admin/", "/shop.Admin/.*".to_owned());
-        assert_eq!(cover_refused(&written, true, false), Some(service));
+        assert_eq!(cover_refused(&written, KeyKind::GrpcRoute, false), Some(service));
     }
 }

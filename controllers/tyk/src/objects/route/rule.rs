@@ -15,6 +15,7 @@ use super::{
 use crate::{
     extension::Extension,
     objects::{
+        KeyKind,
         field::{Field, non_empty},
         text::{self, parse_duration},
     },
@@ -28,10 +29,10 @@ const MAX_BACKENDS: usize = 16;
 /// Largest weight of a backend.
 const MAX_WEIGHT: i32 = 1_000_000;
 
-pub(super) fn read_rule(at: Field<'_>, is_grpc: bool) -> Rule {
+pub(super) fn read_rule(at: Field<'_>, kind: KeyKind) -> Rule {
     let (mut rule, needs) = (Rule::default(), Needs::default());
     ((), rule.problems) = at.collect(|at| {
-        if is_grpc {
+        if kind == KeyKind::GrpcRoute {
             grpc::refuse_others(at);
         }
         for (name, field) in at.entries() {
@@ -60,12 +61,12 @@ pub(super) fn read_rule(at: Field<'_>, is_grpc: bool) -> Rule {
         let has_custom_filter = might_protect(at);
         let mut covers = Vec::new();
         rule.matches = matches.read_each(|at| {
-            let matched = match is_grpc {
-                true => grpc::read_call_match(at),
-                false => read_match(at, &needs),
+            let matched = match kind {
+                KeyKind::GrpcRoute => grpc::read_call_match(at),
+                _ => read_match(at, &needs),
             };
             if matched.is_none() {
-                covers.extend(cover_refused(at.value, is_grpc, has_custom_filter));
+                covers.extend(cover_refused(at.value, kind, has_custom_filter));
             }
             matched
         });

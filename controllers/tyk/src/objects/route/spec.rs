@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::{HttpRoute, ParentRef, Rule, rule::read_rule};
 use crate::markers::PAUSE;
 use crate::objects::{
-    DecodeError, GATEWAY_GROUP, Key, Meta, Scope,
+    DecodeError, GATEWAY_GROUP, KeyKind, Meta, Scope,
     field::{Field, non_empty},
     meta::{has_annotation, own_annotations, requires_authentication},
     text::parse_hostname,
@@ -29,7 +29,7 @@ impl HttpRoute {
     /// Reads a GRPCRoute.
     pub fn decode_grpc(value: &Value) -> Result<Self, DecodeError> {
         let mut meta = Meta::decode(value, Scope::Namespaced)?;
-        meta.key = Key::of_route(true, &meta.key.namespace, &meta.key.name);
+        meta.key = meta.key.with_kind(KeyKind::GrpcRoute);
         Ok(Self::decode_with(value, meta))
     }
 
@@ -59,11 +59,11 @@ impl HttpRoute {
             self.hostnames
                 .extend(name.filter(|name| !self.hostnames.contains(name)));
         }
-        let is_grpc = self.meta.key.is_grpc;
-        self.rules = rules.items().map(|at| read_rule(at, is_grpc)).collect();
-        if !rules.is_set() && !is_grpc {
+        let kind = self.meta.key.kind;
+        self.rules = rules.items().map(|at| read_rule(at, kind)).collect();
+        if !rules.is_set() && kind != KeyKind::GrpcRoute {
             // The CRD's default is one empty rule: it matches every request and has no backend.
-            self.rules = vec![read_rule(rules, is_grpc)];
+            self.rules = vec![read_rule(rules, kind)];
         }
         spec.limit("parentRefs", MAX_PARENTS);
         spec.limit("hostnames", MAX_HOSTNAMES);

@@ -1,58 +1,35 @@
 //! Gateway API on Tyk: turns HTTPRoutes into Tyk OAS APIs and keeps Tyk and the statuses up to date.
 //!
-//! `objects` decodes, `model` decides, `translate` writes documents. Nothing in these three does I/O, reads a clock or knows
-//! a client; the controllers and `routewright translate` run the same code. `index` feeds the model from watches, `client`
-//! speaks to Tyk, `sync` keeps Tyk in step.
+//! A route passes through these folders, in this order:
+//!
+//! | folder | job |
+//! |---|---|
+//! | `objects` | decodes Kubernetes objects |
+//! | `index` | feeds the model from watches |
+//! | `model` | decides statuses and plans APIs; `verdict` has the types of its results |
+//! | `controllers` | reconcile each kind, and write its status |
+//! | `translate` | writes the document of a planned API |
+//! | `sync` | keeps Tyk in step with the documents |
+//! | `client` | sends the requests to Tyk |
+//!
+//! `objects`, `model` and `translate` do no I/O and read no clock, so the controllers and `routewright translate` run the same code.
+//!
+//! The other folders serve several of these. `access` decides about authentication, policies and keys. `contexts` turns an
+//! OperatorContext into a client. `data_plane` knows the settings and Pods of Tyk, and `installation` the operator's flags.
 
 pub mod access;
 pub mod annotation;
-mod changes;
 pub mod client;
 pub mod contexts;
 pub mod controllers;
-mod digest;
-pub mod extension;
+pub mod data_plane;
 pub mod index;
-pub mod managed;
-pub mod markers;
+pub mod installation;
 pub mod metrics;
 pub mod model;
 pub mod objects;
-pub mod observation;
-pub mod partner;
-pub mod ranked;
 pub mod sync;
-mod target;
 pub mod translate;
-pub mod tyk_settings;
 pub mod verdict;
 
-/// The flags that affect the model.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Settings {
-    /// `--tyk-controller-name`: GatewayClasses with another controllerName are not ours.
-    pub controller_name: String,
-    /// `--cluster-domain`: the DNS domain of Services, without dots at its ends.
-    pub cluster_domain: String,
-    /// `--tyk-extensions`: none by default.
-    pub extensions: extension::Extensions,
-    /// `--enable-tyk-managed`: `spec.managed` of a class's context counts.
-    pub manages_data_planes: bool,
-    /// `--enable-tyk-policies`: a definition may name SecurityPolicies.
-    pub has_policies: bool,
-}
-
-/// Default of `--tyk-controller-name`.
-pub const CONTROLLER_NAME: &str = "routewright.dev/tyk";
-
-impl Default for Settings {
-    fn default() -> Self {
-        Self {
-            controller_name: CONTROLLER_NAME.to_owned(),
-            cluster_domain: "cluster.local".to_owned(),
-            extensions: extension::Extensions::default(),
-            manages_data_planes: false,
-            has_policies: false,
-        }
-    }
-}
+pub use installation::{CONTROLLER_NAME, Settings};

@@ -3,7 +3,7 @@
 
 use std::{borrow::Cow, time::Duration};
 
-use routewright_tyk::markers;
+use routewright_tyk::installation::markers;
 use serde_json::{Value, json};
 
 use crate::{

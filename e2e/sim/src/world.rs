@@ -20,7 +20,7 @@ use routewright_tyk::{
     client::http::{Limits, Pools},
     contexts::record_name,
     controllers,
-    extension::{Extension, Extensions},
+    installation::extension::{Extension, Extensions},
     metrics::TykMeter,
     objects::Key,
 };

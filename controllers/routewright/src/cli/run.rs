@@ -79,7 +79,7 @@ pub struct RunArgs {
         default_value = "",
         hide_default_value = true
     )]
-    pub tyk_extensions: tyk::extension::Extensions,
+    pub tyk_extensions: tyk::installation::extension::Extensions,
 
     /// Which cluster this is, in the owner key of every API in Tyk. Left out: the uid of the namespace kube-system.
     #[arg(long, env = "TYK_CLUSTER_ID", value_name = "ID")]
@@ -310,7 +310,9 @@ impl RunArgs {
                 "--tyk-cluster-id {id:?}: must be at most 253 printable ASCII characters without blanks"
             )));
         }
-        let has_ports = self.tyk_extensions.has(tyk::extension::Extension::DataPlanes);
+        let has_ports = self
+            .tyk_extensions
+            .has(tyk::installation::extension::Extension::DataPlanes);
         if self.enable_tyk_managed && !(self.enable_tyk && has_ports) {
             return Err(Failure::usage(
                 "--enable-tyk-managed: needs --enable-tyk, and `all` or `data-planes` in --tyk-extensions",

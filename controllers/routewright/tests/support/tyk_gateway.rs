@@ -21,7 +21,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use routewright_tyk::tyk_settings::TYK_SETTINGS;
+use routewright_tyk::data_plane::tyk_settings::TYK_SETTINGS;
 use serde_json::{Value, json};
 
 #[path = "skip.rs"]

@@ -15,10 +15,10 @@ use super::{
     session::CLIENT,
 };
 use crate::{
-    digest::hash_fields,
     objects::{
         AuthenticationFilter, Key,
         authentication_filter::AUTHORIZATION,
+        digest::hash_fields,
         document::{canonical, fold_key},
     },
     translate::{EXTENSION, OasApi, identity},

@@ -8,7 +8,7 @@ use routewright_crds::{SecurityPolicy, tyk_access::SecurityPolicySpec};
 use serde::{Deserialize, Serialize};
 
 use super::policy::check_policy;
-use crate::markers::qualify_name;
+use crate::installation::markers::qualify_name;
 
 /// A date further ahead than this many milliseconds is not from the clock of an operator.
 const MAX_LEAD: i64 = 60_000;

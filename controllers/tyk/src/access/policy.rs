@@ -13,10 +13,10 @@ use super::{
     refuse_foreign, refuse_unknown,
 };
 use crate::{
-    digest::hash_fields,
-    managed::locate_tyk,
+    data_plane::managed::locate_tyk,
     objects::{
         Key, KeyKind, Quoted,
+        digest::hash_fields,
         text::{is_object_name, token},
     },
     translate::{OasApi, identity},

@@ -5,7 +5,7 @@ use std::{borrow::Cow, collections::BTreeSet};
 
 use kube::ResourceExt;
 
-use crate::{annotation::TykPlace, markers::qualify_name};
+use crate::{annotation::TykPlace, installation::markers::qualify_name};
 
 /// The parser ignores the entries beyond this number.
 const MAX_ENTRIES: usize = 256;

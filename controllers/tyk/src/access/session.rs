@@ -8,8 +8,7 @@ use serde_json::{Value, json};
 use super::{AccessFault, policy::PolicyState, record::Written, refuse_foreign, refuse_unknown};
 use crate::{
     annotation::TykPlace,
-    digest::hash_fields,
-    objects::{Key, Quoted, text::is_object_name},
+    objects::{Key, Quoted, digest::hash_fields, text::is_object_name},
 };
 
 /// The entry of a generated Secret.

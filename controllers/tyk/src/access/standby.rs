@@ -12,8 +12,10 @@ use super::{
 };
 use crate::{
     objects::{AuthenticationFilter, Key, route::Method},
-    ranked::{Entrance, Leaf, RankedApi, Role},
-    verdict::{ApiPlan, OperationPlan, Spared, Standby},
+    verdict::{
+        ApiPlan, OperationPlan, Spared, Standby,
+        ranked::{Entrance, Leaf, RankedApi, Role},
+    },
 };
 
 /// The root key that names the definition of a document without authentication. Nothing else shows that it has had one.

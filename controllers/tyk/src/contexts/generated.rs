@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use async_trait::async_trait;
 
 use super::record::{Record, hash_tyk};
-use crate::{managed, objects::Key, verdict::Connection};
+use crate::{data_plane::managed, objects::Key, verdict::Connection};
 
 /// A record that also knows the one Tyk that each generated OperatorContext may lead to.
 struct WithGenerated(Arc<dyn Record>);

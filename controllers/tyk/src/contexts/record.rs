@@ -22,8 +22,7 @@ use tracing::{debug, warn};
 
 use crate::{
     client::{TykError, TykErrorClass},
-    digest::hash_fields,
-    objects::Key,
+    objects::{Key, digest::hash_fields},
     sync::{Contexts, LostRequest, Secrets},
     verdict::{Connection, Mode},
 };

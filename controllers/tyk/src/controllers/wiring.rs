@@ -33,7 +33,6 @@ use super::{
 use crate::{
     Settings,
     contexts::{open_record, with_managed_planes},
-    extension::Extension,
     index::{
         Answer, Caches, Feeding, Index, Watched,
         cached::{
@@ -41,6 +40,7 @@ use crate::{
         },
         watches::REQUIRED,
     },
+    installation::extension::Extension,
     objects::{Key, Kind},
     sync::{Prober, Routes, Syncing},
     verdict::Connection,

@@ -6,12 +6,11 @@ use std::{collections::BTreeSet, sync::Arc};
 use super::Index;
 use crate::{
     annotation::RecordedIds,
-    markers,
+    installation::markers,
     model::Vacancy,
     objects::{Key, KeyKind},
-    partner::Partner,
     translate::identity,
-    verdict::RouteVerdict,
+    verdict::{RouteVerdict, partner::Partner},
 };
 
 /// The other routes that one change concerns.

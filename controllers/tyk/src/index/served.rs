@@ -13,7 +13,7 @@ use super::{
 use crate::{
     access::filter::list_policies,
     annotation::RecordedIds,
-    markers,
+    installation::markers,
     objects::{Key, KeyKind},
     translate::identity,
     verdict::{Connection, RouteVerdict},

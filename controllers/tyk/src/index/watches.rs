@@ -26,7 +26,7 @@ use super::{
 };
 use crate::{
     Settings,
-    extension::Extension,
+    installation::extension::Extension,
     objects::{self, Key, Kind, Object},
 };
 

@@ -10,8 +10,8 @@ use super::{
     recompute::Model,
 };
 use crate::{
-    extension::Extension,
-    managed,
+    data_plane::managed,
+    installation::extension::Extension,
     objects::{GatewayClass, Key},
     verdict::{Connection, ContextState, ContextVerdict, PlaneDemand},
 };

@@ -10,9 +10,11 @@ use super::{
 };
 use crate::{
     objects::{Key, KeyKind, route::Method},
-    ranked::{CallType, Entrance, Leaf, Mirroring, RequestCheck, Role, Scopes, Selector, Transport},
     translate::needs::DefinitionNeeds,
-    verdict::{ApiPlan, RouteVerdict},
+    verdict::{
+        ApiPlan, RouteVerdict,
+        ranked::{CallType, Entrance, Leaf, Mirroring, RequestCheck, Role, Scopes, Selector, Transport},
+    },
 };
 
 /// The type of the condition.

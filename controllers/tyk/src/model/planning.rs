@@ -22,8 +22,7 @@ use super::{
 use crate::{
     access::filter::identify_policy_document,
     annotation::RecordedIds,
-    extension::Extension,
-    markers,
+    installation::{extension::Extension, markers},
     objects::{HttpRoute, Key, KeyKind},
     verdict::{ApiPlan, Disposition, Notice},
 };

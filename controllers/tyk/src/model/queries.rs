@@ -10,7 +10,7 @@ use super::{
     recompute::Model,
 };
 use crate::{
-    extension::Extension,
+    installation::extension::Extension,
     objects::{AuthenticationFilter, GatewayClass, Key, Kind, class::ParametersRef},
     verdict::{
         ClassVerdict, DefinitionVerdict, GatewayVerdict, ListenerSetVerdict, PolicyVerdict, RouteVerdict,

@@ -6,9 +6,11 @@ use std::{collections::BTreeSet, sync::Arc};
 use super::{common::hostname, recompute::Model};
 use crate::{
     objects::{Key, route::Method},
-    ranked::{Entrance, PathKind, RequestCheck, Role},
     translate::identity,
-    verdict::{ApiPlan, RouteVerdict, UnplannedLeaf},
+    verdict::{
+        ApiPlan, RouteVerdict, UnplannedLeaf,
+        ranked::{Entrance, PathKind, RequestCheck, Role},
+    },
 };
 
 /// A host and path on which a route stops serving some requests.

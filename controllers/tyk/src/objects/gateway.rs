@@ -16,7 +16,7 @@ use super::{
     reported::{read_tyk_port, was_served},
     text::parse_hostname,
 };
-use crate::markers::{ALLOW_ACME, ALLOW_PAUSE};
+use crate::installation::markers::{ALLOW_ACME, ALLOW_PAUSE};
 
 /// A Gateway of any class.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -27,7 +27,7 @@ pub struct Gateway {
     pub(crate) labels: BTreeMap<String, String>,
     /// The Gateway has the annotation [`ALLOW_PAUSE`].
     pub(crate) allows_pause: bool,
-    /// The Gateway has the annotation [`crate::markers::REQUIRE_AUTHENTICATION`].
+    /// The Gateway has the annotation [`crate::installation::markers::REQUIRE_AUTHENTICATION`].
     pub(crate) requires_authentication: bool,
     /// The Gateway has the annotation [`ALLOW_ACME`].
     pub(crate) allows_acme: bool,

@@ -9,7 +9,7 @@ use super::{
     managed_service::{ServiceSettings, read_type},
     telemetry::TelemetrySettings,
 };
-use crate::observation::ObservationLevel;
+use crate::objects::observation::ObservationLevel;
 
 /// The condition of a Gateway that the controller `tyk-managed` writes, and from which the model derives Programmed.
 pub const DATA_PLANE_READY: &str = "routewright.dev/DataPlaneReady";

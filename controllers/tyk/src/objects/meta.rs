@@ -12,7 +12,7 @@ use super::{
     problem::Quoted,
     text::{is_label, is_object_name},
 };
-use crate::markers::REQUIRE_AUTHENTICATION;
+use crate::installation::markers::REQUIRE_AUTHENTICATION;
 
 /// API group of Gateway API.
 pub const GATEWAY_GROUP: &str = "gateway.networking.k8s.io";

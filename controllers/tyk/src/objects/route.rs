@@ -20,7 +20,7 @@ use std::{
 };
 
 use super::{GATEWAY_GROUP, Key, Meta, Problem};
-use crate::extension::Extensions;
+use crate::installation::extension::Extensions;
 
 pub use needs::Need;
 
@@ -37,9 +37,9 @@ pub struct HttpRoute {
     pub rules: Vec<Rule>,
     /// Problems of the whole route (a hostname, a field of spec that is not known): nothing of it can be served.
     pub problems: Vec<Problem>,
-    /// The route has the annotation [`crate::markers::PAUSE`].
+    /// The route has the annotation [`crate::installation::markers::PAUSE`].
     pub is_paused: bool,
-    /// The route has the annotation [`crate::markers::REQUIRE_AUTHENTICATION`].
+    /// The route has the annotation [`crate::installation::markers::REQUIRE_AUTHENTICATION`].
     pub requires_authentication: bool,
     /// metadata.finalizers of a route that is being deleted, empty for any other.
     pub(crate) held_by: Box<[String]>,

@@ -15,7 +15,7 @@ use sha2::{Digest, Sha256};
 use x509_parser::{certificate::X509Certificate, extensions::GeneralName};
 
 use super::{hex, text::parse_hostname};
-use crate::digest::hash_fields;
+use crate::objects::digest::hash_fields;
 
 /// A digest that detects changes without revealing content: hex SHA-256, or a part of it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]

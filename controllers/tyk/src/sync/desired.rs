@@ -12,9 +12,8 @@ use tokio::time::Instant;
 use super::{Done, Job, PackedApi, Trouble, document::WantedVersion};
 use crate::{
     objects::Key,
-    partner::Partner,
     translate::Owner,
-    verdict::{CertificateUse, Connection},
+    verdict::{CertificateUse, Connection, partner::Partner},
 };
 
 /// What is to become of one id.

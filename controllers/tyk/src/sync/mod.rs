@@ -40,9 +40,8 @@ use serde_json::Value;
 use crate::{
     client::{Bundle, TykClient, TykError, TykErrorClass, http::Dial},
     objects::Key,
-    partner::Partner,
     translate::Owner,
-    verdict::{CertificateUse, Connection},
+    verdict::{CertificateUse, Connection, partner::Partner},
 };
 
 mod apply;

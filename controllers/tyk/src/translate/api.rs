@@ -100,7 +100,7 @@ pub fn identity_of(route: &Key, gateway: &Key, host: Option<&str>, path: &str) -
     let kind = (route.kind == KeyKind::GrpcRoute).then(|| route.owner_kind());
     format!(
         "{ID}{}",
-        crate::digest::hash_fields(fields.into_iter().chain(kind), 10)
+        crate::objects::digest::hash_fields(fields.into_iter().chain(kind), 10)
     )
 }
 

@@ -11,8 +11,10 @@ use super::{
 };
 use crate::{
     objects::route::{Cors, Method},
-    ranked::{Preflights, RequestCheck},
-    verdict::ApiPlan,
+    verdict::{
+        ApiPlan,
+        ranked::{Preflights, RequestCheck},
+    },
 };
 
 /// The methods outside OpenAPI that count as "any method": Tyk takes no wildcard.

@@ -13,12 +13,14 @@ use super::{
     selector,
 };
 use crate::{
-    digest::hash_fields,
-    ranked::{
-        Entrance, ID_HOSTS, MAX_LISTEN_PATTERN, MAX_PATH, MAX_SEGMENTS, PathKind, PublicEntrance, RankedApi,
-        Role, count_segments,
+    objects::digest::hash_fields,
+    verdict::{
+        ApiPlan,
+        ranked::{
+            Entrance, ID_HOSTS, MAX_LISTEN_PATTERN, MAX_PATH, MAX_SEGMENTS, PathKind, PublicEntrance,
+            RankedApi, Role, count_segments,
+        },
     },
-    verdict::ApiPlan,
 };
 
 /// The length of the lowest rank: enough for the longest path, its template and an id.

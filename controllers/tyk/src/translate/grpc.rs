@@ -7,7 +7,10 @@ use super::{
     edit::{JsonMap, enable_variables, find_global, find_operation, set_header},
     middleware::override_error,
 };
-use crate::{objects::route::Method, ranked::CallType, verdict::ApiPlan};
+use crate::{
+    objects::route::Method,
+    verdict::{ApiPlan, ranked::CallType},
+};
 
 const CONTENT_TYPE: &str = "Content-Type";
 const STATUS: &str = "grpc-status";

@@ -7,7 +7,7 @@ use super::{
     edit::{JsonMap, build_own_proxy, find_global, set_header},
     script::add_script,
 };
-use crate::ranked::Mirroring;
+use crate::verdict::ranked::Mirroring;
 
 pub(super) fn apply_step(root: &mut JsonMap, step: &Mirroring) -> Result<(), Refusal> {
     match step {

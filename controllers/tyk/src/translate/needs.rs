@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde_json::{Map, Value};
 
 use super::{api::EXTENSION, base};
-use crate::ranked::Scopes;
+use crate::verdict::ranked::Scopes;
 
 /// The settings of a definition that decide how its leaves are planned.
 #[derive(Clone, Debug, Default)]

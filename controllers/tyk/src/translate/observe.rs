@@ -10,9 +10,13 @@ use super::{
     edit::{JsonMap, find_global},
 };
 use crate::{
-    observation::{GATEWAY_LABELS, ObservationLevel, ROUTE_LABELS, SPAN_TEXT, STATUS_HEADER, name_data_key},
-    ranked::{Entrance, Role},
-    verdict::ApiPlan,
+    objects::observation::{
+        GATEWAY_LABELS, ObservationLevel, ROUTE_LABELS, SPAN_TEXT, STATUS_HEADER, name_data_key,
+    },
+    verdict::{
+        ApiPlan,
+        ranked::{Entrance, Role},
+    },
 };
 
 /// The value of each label.

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::api::{EXTENSION, ID, OasApi, certificate_id, identity_of};
 use crate::{
-    digest::hash_fields,
+    objects::digest::hash_fields,
     verdict::{CertificateUse, GatewayPorts, PortApiPlan},
 };
 

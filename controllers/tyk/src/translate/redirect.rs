@@ -12,7 +12,10 @@ use super::{
     token_free::TOKEN_FREE,
     triggers::match_variable,
 };
-use crate::{objects::route::PathRewrite, observation::ObservationLevel, ranked::Location, verdict::ApiPlan};
+use crate::{
+    objects::{observation::ObservationLevel, route::PathRewrite},
+    verdict::{ApiPlan, ranked::Location},
+};
 
 const SCRIPT: &str = include_str!("redirect.js");
 /// Tyk logs and counts the answer of a script only if it is an error, so an observed redirect begins as this one.

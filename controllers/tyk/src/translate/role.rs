@@ -19,8 +19,10 @@ use super::{
 };
 use crate::{
     objects::route::Method,
-    ranked::{Entrance, Forwarder, Leaf, Preflights, RankedApi, Role},
-    verdict::ApiPlan,
+    verdict::{
+        ApiPlan,
+        ranked::{Entrance, Forwarder, Leaf, Preflights, RankedApi, Role},
+    },
 };
 
 const FORWARDED_PROTO: &str = "X-Forwarded-Proto";

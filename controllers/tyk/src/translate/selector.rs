@@ -15,10 +15,11 @@ use super::{
     triggers,
 };
 use crate::{
-    digest::hash_fields,
-    objects::route::Method,
-    ranked::{RequestCheck, Scopes, Selector},
-    verdict::ApiPlan,
+    objects::{digest::hash_fields, route::Method},
+    verdict::{
+        ApiPlan,
+        ranked::{RequestCheck, Scopes, Selector},
+    },
 };
 
 /// The listen path of a dispatcher. It takes the whole of a path that no selector has rewritten, so such a request names no

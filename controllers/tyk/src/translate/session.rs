@@ -12,8 +12,10 @@ use super::{
 };
 use crate::{
     objects::route::Method,
-    ranked::{NewSessions, Transport},
-    verdict::Target,
+    verdict::{
+        Target,
+        ranked::{NewSessions, Transport},
+    },
 };
 
 /// The variable in which the first trigger captures the token: the first segment of the path that looks like one.

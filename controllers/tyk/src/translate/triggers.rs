@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::{
     objects::route::ValueMatch,
-    ranked::{PathKind, RequestCheck},
+    verdict::ranked::{PathKind, RequestCheck},
 };
 
 /// The header with the method that a preflight asks for.
@@ -126,7 +126,7 @@ fn match_below(bound: u32) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ranked::SLICES;
+    use crate::verdict::ranked::SLICES;
 
     #[test]
     fn a_slice_pattern_matches_exactly_the_ids_below_its_bound() {

@@ -7,9 +7,9 @@ use super::{
     edit::{JsonMap, build_own_proxy},
     needs, rewrite,
 };
-use crate::{
+use crate::verdict::{
+    ApiPlan, Target,
     ranked::{Leaf, Role, Transport},
-    verdict::{ApiPlan, Target},
 };
 
 /// Upstream URL for an unresolved backend (source: Backends). The name does not exist, so Tyk answers 500.

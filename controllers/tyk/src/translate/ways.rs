@@ -9,8 +9,10 @@ use super::{
 };
 use crate::{
     objects::route::Method,
-    ranked::{Leaf, Way},
-    verdict::{ApiPlan, Target},
+    verdict::{
+        ApiPlan, Target,
+        ranked::{Leaf, Way},
+    },
 };
 
 /// Runs the leaf again with a method that its allow list refuses.

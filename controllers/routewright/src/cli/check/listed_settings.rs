@@ -1,8 +1,8 @@
 //! Compares a Tyk gateway with the list of settings that Routewright wants. Pure.
 
 use routewright_tyk::{
+    data_plane::tyk_settings::{AcceptedValues, H2C_CAVEAT, SettingNeed, TYK_SETTINGS, TykSetting},
     objects::Key,
-    tyk_settings::{AcceptedValues, H2C_CAVEAT, SettingNeed, TYK_SETTINGS, TykSetting},
 };
 use serde_json::Value;
 

@@ -1,7 +1,7 @@
 //! Checks by access reviews that the user may install the chart, and that the operator may do its work. Pure.
 
 use routewright_tyk::{
-    extension::Extension,
+    installation::extension::Extension,
     objects::{GATEWAY_GROUP, Key, TYK_GROUP},
 };
 

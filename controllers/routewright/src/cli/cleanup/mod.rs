@@ -34,7 +34,7 @@ use routewright_tyk::{
     client::http::{Limits, Pools},
     contexts::{open_record, record_name, with_managed_planes},
     controllers::{Reach, build_reach},
-    extension::Extensions,
+    installation::extension::Extensions,
     metrics::TykMeter,
     objects::Key,
 };

@@ -9,7 +9,7 @@ use kube::{
 };
 use reconcile_kit::{ErrorClass, error::classify, pruned::Pruned};
 use routewright_tyk::{
-    extension::{Extension, Extensions},
+    installation::extension::{Extension, Extensions},
     objects::{GATEWAY_GROUP, Key, KeyKind},
 };
 use serde_json::{Value, json};

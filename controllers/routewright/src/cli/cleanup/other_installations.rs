@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::objects::{Objects, status_list, text_at};
 use routewright_tyk::{
     Settings,
-    extension::Extension,
+    installation::extension::Extension,
     model::Model,
     objects::{
         DecodeError, Event, GATEWAY_GROUP, Gateway, GatewayClass, HttpRoute, Key, KeyKind, Object, TYK_GROUP,

@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use routewright_tyk::{
-    access::record::name_marker, annotation::RecordedIds, controllers::gatewayclass, markers, objects::Key,
+    access::record::name_marker, annotation::RecordedIds, controllers::gatewayclass, installation::markers,
+    objects::Key,
 };
 use serde_json::Value;
 

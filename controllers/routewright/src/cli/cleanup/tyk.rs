@@ -15,8 +15,10 @@ use routewright_tyk::{
         definition::owns_accepted,
         last_served::RECONCILED,
     },
-    extension::{Extension, Extensions},
-    markers,
+    installation::{
+        extension::{Extension, Extensions},
+        markers,
+    },
     model::INSECURE_MODE,
     objects::{Key, KeyKind, ListenerSet, TYK_GROUP, managed::DATA_PLANE_READY},
     sync::REPLICAS_IN_SYNC,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use routewright_tyk::{managed::name_objects, objects::Key};
+use routewright_tyk::{data_plane::managed::name_objects, objects::Key};
 use serde_json::Value;
 
 use super::{

@@ -1,6 +1,6 @@
 //! Tells which optional kinds an installation serves. Pure.
 
-use routewright_tyk::extension::{Extension, Extensions};
+use routewright_tyk::installation::extension::{Extension, Extensions};
 use serde_json::Value;
 
 use super::operator::{Installation, find_installations};

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use routewright_tyk::{annotation::RecordedIds, markers, objects::Key};
+use routewright_tyk::{annotation::RecordedIds, installation::markers, objects::Key};
 use serde_json::Value;
 
 use super::{

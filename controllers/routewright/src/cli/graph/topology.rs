@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use routewright_tyk::{annotation::RecordedIds, markers::ANNOTATION, objects::Key};
+use routewright_tyk::{annotation::RecordedIds, installation::markers::ANNOTATION, objects::Key};
 use serde_json::Value;
 
 use crate::cli::{

@@ -25,7 +25,7 @@ use routewright_tyk::{
         policy::{NamedRoute, POLICY},
     },
     controllers::httproute::format_parent_ref,
-    extension::Extension,
+    installation::extension::Extension,
     model::{Model, judge_filter},
     objects::{Event, Key, KeyKind, Kind, Object, route::ParentRef},
     translate::{translate, translate_port},

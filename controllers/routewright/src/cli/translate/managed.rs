@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use routewright_tyk::{
     Settings,
     controllers::managed::{PREVIEW_ADDRESS, preview_objects},
-    extension::Extensions,
-    managed::name_objects,
+    data_plane::managed::name_objects,
+    installation::extension::Extensions,
     model::Model,
     objects::{Event, Key, Kind, Object, managed::DATA_PLANE_READY},
     verdict::PlaneDemand,

@@ -29,7 +29,7 @@ use super::{
     output::print_note,
     snapshot::evaluate,
 };
-use routewright_tyk::{CONTROLLER_NAME, Settings, extension::Extensions};
+use routewright_tyk::{CONTROLLER_NAME, Settings, installation::extension::Extensions};
 
 /// Arguments of `routewright translate`.
 #[derive(Clone, Debug, Args)]

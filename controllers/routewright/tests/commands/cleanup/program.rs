@@ -7,7 +7,7 @@ use std::{
 };
 
 use fake_apiserver::ApiServer;
-use routewright_tyk::markers::{ANNOTATION, FINALIZER};
+use routewright_tyk::installation::markers::{ANNOTATION, FINALIZER};
 use routewright_tyk_double::Fault;
 use serde_json::{Value, json};
 

@@ -18,7 +18,7 @@ use routewright_tyk::{
     annotation::TykPlace,
     client::{TykError, TykErrorClass},
     contexts::{Record, hash_tyk},
-    markers::{ANNOTATION, FINALIZER},
+    installation::markers::{ANNOTATION, FINALIZER},
     objects::{Fingerprint, Key},
     sync::{Contexts, Done, Job, Secrets, Syncing, Trouble},
     verdict::{Connection, Mode},

@@ -7,7 +7,7 @@ use std::{
     time::Instant,
 };
 
-use routewright_tyk::markers::{ANNOTATION, FINALIZER};
+use routewright_tyk::installation::markers::{ANNOTATION, FINALIZER};
 use routewright_tyk_double::Double;
 use serde_json::{Value, json};
 

@@ -1,6 +1,6 @@
 //! The reasons that `why` adds to those of the conditions, and the reasons of an OperatorContext. No operator runs here.
 
-use routewright_tyk::markers::PAUSE;
+use routewright_tyk::installation::markers::PAUSE;
 use serde_json::{Value, json};
 
 use super::{

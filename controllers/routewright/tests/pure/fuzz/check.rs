@@ -12,7 +12,7 @@ use routewright::cli::translate::{
 };
 use routewright_tyk::{
     Settings,
-    extension::Extensions,
+    installation::extension::Extensions,
     objects::{
         HttpRoute, Object,
         document::find_forbidden_token,

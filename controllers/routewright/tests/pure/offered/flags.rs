@@ -2,7 +2,7 @@
 
 use clap::{Arg, ArgAction, Command, CommandFactory, builder::Resettable, error::ErrorKind, value_parser};
 use routewright::cli::Cli;
-use routewright_tyk::extension::Extensions;
+use routewright_tyk::installation::extension::Extensions;
 
 use super::listing::{Listing, assert_unbroken, assert_verdict, read_released};
 

@@ -11,7 +11,7 @@ use std::{
 };
 
 use routewright::cli::translate::{Output, answer::Answer, answer_for, render};
-use routewright_tyk::{Settings, extension::Extensions};
+use routewright_tyk::{Settings, installation::extension::Extensions};
 
 use super::{Pair, read_source};
 

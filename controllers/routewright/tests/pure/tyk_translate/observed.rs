@@ -1,6 +1,6 @@
 //! What access logs, metrics and traces add to a document. With requests: `cargo e2e test tyk_production`.
 
-use routewright_tyk::{observation::ObservationLevel, translate::EXTENSION, verdict::ApiPlan};
+use routewright_tyk::{objects::observation::ObservationLevel, translate::EXTENSION, verdict::ApiPlan};
 use serde_json::{Value, json};
 
 use super::support::{api, base, extension, plan, text};

@@ -3,8 +3,8 @@
 use routewright_tyk::{
     model::Model,
     objects::Kind,
-    ranked::Role,
     translate::{identity, translate},
+    verdict::ranked::Role,
 };
 use serde_json::{Value, json};
 

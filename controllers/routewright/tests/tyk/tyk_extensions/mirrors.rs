@@ -340,8 +340,7 @@ fn a_paused_route_keeps_the_apis_of_its_mirrors() {
     paused["spec"]["hostnames"] = json!(["shop.test"]);
     cluster.set([paused.clone()]);
     let ids: Vec<String> = cluster.verdict("red/r").apis.iter().map(identity).collect();
-    paused["metadata"]["annotations"] =
-        json!({routewright_tyk::markers::PAUSE.0: routewright_tyk::markers::PAUSE.1});
+    paused["metadata"]["annotations"] = json!({routewright_tyk::installation::markers::PAUSE.0: routewright_tyk::installation::markers::PAUSE.1});
     cluster.set([paused]);
     let kept = cluster.verdict("red/r").keep.values().next().unwrap();
     assert!(

@@ -1,6 +1,6 @@
 //! The same documents on the releases of Tyk that differ. Only the stand-in plays 5.16.
 
-use routewright_tyk::{translate::translate, tyk_settings::TYK_SETTINGS};
+use routewright_tyk::{data_plane::tyk_settings::TYK_SETTINGS, translate::translate};
 use serde_json::json;
 
 use super::{

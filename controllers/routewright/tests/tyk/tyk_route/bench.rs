@@ -22,7 +22,7 @@ use routewright_tyk::{
     contexts::InMemory,
     controllers::httproute::{CONTRACT, RouteController, RouteEffects},
     index::{Answer, Index, WatchedRoute},
-    markers::{ANNOTATION, FINALIZER},
+    installation::markers::{ANNOTATION, FINALIZER},
     objects::{Event, Fingerprint, Key, Object},
     verdict::{Connection, Mode},
 };

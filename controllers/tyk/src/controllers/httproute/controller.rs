@@ -26,7 +26,7 @@ use crate::{
         Answer, Index, Watched,
         cached::{GrpcMarker, Marker, RouteMarker},
     },
-    markers,
+    installation::markers,
     objects::Key,
     translate::Owner,
     verdict::{ParentVerdict, RouteVerdict},

@@ -31,18 +31,17 @@ use crate::{
     annotation::{RecordedIds, TykPlace},
     client::{TykError, TykErrorClass},
     contexts::Record,
-    controllers::access::PolicyBoard,
     controllers::{
+        access::PolicyBoard,
         handshakes::{CERTIFICATE_RETRY, Handshakes},
         report::outdated_error,
     },
     index::{Answer, Index, Watched},
-    markers,
+    installation::markers,
     metrics::mark_span_failed,
     objects::Key,
-    partner::Partner,
     sync::{Contexts, Done, Job, Syncing},
-    verdict::{Connection, PortDemand},
+    verdict::{Connection, PortDemand, partner::Partner},
 };
 
 /// After this many failed reconciles, a server error counts as lasting. etcd refuses an object that is too large that way.

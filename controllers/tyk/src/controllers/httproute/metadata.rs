@@ -9,7 +9,7 @@ use super::controller::RoutePlan;
 use crate::{
     annotation::RecordedIds,
     index::{Watched, cached::Marker},
-    markers,
+    installation::markers,
 };
 
 /// The metadata of a route, including the writes of this reconcile.

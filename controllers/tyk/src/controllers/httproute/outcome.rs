@@ -436,7 +436,7 @@ mod tests {
     use super::*;
     use crate::{
         controllers::httproute::sync_plan::{WantedApi, WantedApis, plan_sync},
-        markers::ANNOTATION,
+        installation::markers::ANNOTATION,
     };
     use crate::{
         objects::{Fingerprint, core::Certificate, route::ParentRef},

@@ -13,8 +13,7 @@ use crate::{
     annotation::RecordedIds,
     index::{Index, Succession},
     objects::Key,
-    partner::Partner,
-    verdict::Connection,
+    verdict::{Connection, partner::Partner},
 };
 
 /// How long a route goes on serving what it gives up while no other route wants that. A tool that removes a path from one route

@@ -14,7 +14,7 @@ use super::{
     workloads::build_tyk,
 };
 use crate::{
-    managed::{self, CONTROL_PORT},
+    data_plane::managed::{self, CONTROL_PORT},
     objects::Key,
     verdict::ManagedPlane,
 };

@@ -7,7 +7,7 @@ use reconcile_kit::{Child, ErrorClass, ReconcileError};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
-use crate::{digest::hash_fields, managed::AUTH_KEY};
+use crate::{data_plane::managed::AUTH_KEY, objects::digest::hash_fields};
 
 /// The key of the password of the generated Redis.
 pub(super) const REDIS_KEY: &str = "REDIS_PASSWORD";

@@ -6,7 +6,7 @@ use reconcile_kit::{ApiKind, Desired, children::plan::ApplyOptions};
 use serde_json::{Value, json};
 
 use crate::{
-    managed,
+    data_plane::managed,
     objects::{Key, managed::Infrastructure},
 };
 

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{metadata::Names, service::build_service, workloads::merge};
-use crate::{managed, objects::Key, verdict::ManagedPlane};
+use crate::{data_plane::managed, objects::Key, verdict::ManagedPlane};
 
 /// The address of a previewed Gateway that asks for none. It is reserved for documentation.
 pub const PREVIEW_ADDRESS: &str = "192.0.2.1";

@@ -2,9 +2,10 @@
 
 use serde_json::{Value, json};
 
-use crate::{
-    objects::{Key, telemetry::TelemetrySettings},
+use crate::objects::{
+    Key,
     observation::{GATEWAY_LABELS, REPLACED_CODES, ROUTE_LABELS, SPAN_TEXT, STATUS_HEADER, name_data_key},
+    telemetry::TelemetrySettings,
 };
 
 const REQUESTS: &str = "tyk_route_requests_total";

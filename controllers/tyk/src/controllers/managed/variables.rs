@@ -8,8 +8,10 @@ use super::{
     telemetry,
 };
 use crate::{
-    managed::{AUTH_KEY, CONTROL_PORT, MAIN_PORT},
-    tyk_settings::{SettingNeed, TYK_SETTINGS},
+    data_plane::{
+        managed::{AUTH_KEY, CONTROL_PORT, MAIN_PORT},
+        tyk_settings::{SettingNeed, TYK_SETTINGS},
+    },
     verdict::ManagedPlane,
 };
 

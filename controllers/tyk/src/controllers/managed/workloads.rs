@@ -9,10 +9,12 @@ use super::{
     variables::{APPS_PATH, AUTHORITIES_PATH, list_variables},
 };
 use crate::{
-    managed::{CONTROL_PORT, MAIN_PORT},
+    data_plane::{
+        managed::{CONTROL_PORT, MAIN_PORT},
+        tyk_settings::POLICIES_PATH,
+    },
     objects::managed::{ContainerSettings, ManagedSettings},
     sync::{GATE_HOST, MARKER_HOST, MARKER_PATH},
-    tyk_settings::POLICIES_PATH,
     verdict::ManagedPlane,
 };
 

@@ -22,8 +22,8 @@ use crate::{
         document::Document,
         gateway::AllowedNamespaces,
         managed::ManagedSettings,
+        observation::ObservationLevel,
     },
-    observation::ObservationLevel,
     verdict::{
         BaseDocument, CertificateUse, ClassVerdict, Connection, DefinitionVerdict, GatewayVerdict, Notice,
         PolicyVerdict, RouteVerdict,
@@ -166,7 +166,7 @@ impl Abilities {
     /// every API that Tyk may have is kept.
     pub(in crate::model) const ASSUMED: Self = Self {
         raw_header_names: true,
-        hop_port: Some(crate::managed::HOP_PORT),
+        hop_port: Some(crate::data_plane::managed::HOP_PORT),
         runs_scripts: true,
         has_http2: true,
         has_no_default_certificate: true,
@@ -203,7 +203,7 @@ pub(in crate::model) struct ListenerFacts {
     pub(in crate::model) certificates: Vec<CertificateUse>,
     /// The CAs of the clients that may connect, each as PEM; `None` if all may.
     pub(in crate::model) authorities: Option<Arc<[String]>>,
-    /// See [`crate::ranked::TykPort::asks_clients`].
+    /// See [`crate::verdict::ranked::TykPort::asks_clients`].
     pub(in crate::model) asks_clients: bool,
 }
 

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     Settings,
-    extension::Extension,
+    installation::extension::Extension,
     objects::{
         AuthenticationFilter, BackendTlsPolicy, ConfigMap, EndpointSlice, HttpRoute, Key, Kind, ListenerSet,
         Namespace, OperatorContext, ReferenceGrant, Secret, Service, TykOasApiDefinition,

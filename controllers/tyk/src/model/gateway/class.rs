@@ -10,7 +10,7 @@ use super::{
     features, managed,
 };
 use crate::{
-    extension::Extension,
+    installation::extension::Extension,
     model::{
         common::messages,
         engine::{

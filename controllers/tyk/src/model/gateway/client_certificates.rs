@@ -12,7 +12,7 @@ use super::{
     reference_grants,
 };
 use crate::{
-    extension::Extension,
+    installation::extension::Extension,
     model::{
         common::messages,
         engine::{

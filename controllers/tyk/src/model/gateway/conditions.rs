@@ -15,7 +15,7 @@ use super::{
     refusal::{GatewayAccess, GatewayRefusal},
 };
 use crate::{
-    extension::Extension,
+    installation::extension::Extension,
     model::{
         engine::{
             facts::{ClassFacts, Fault, GatewayAnswer, GatewayFacts, Plane, PlaneEntry, Unusable},

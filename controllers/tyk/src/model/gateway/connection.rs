@@ -1,9 +1,8 @@
 //! Resolves the connection to Tyk from an OperatorContext and its Secret. Sees only the fingerprint of the credential.
 
 use crate::{
-    digest::hash_fields,
     model::common::messages,
-    objects::{Fingerprint, Key, OperatorContext, Secret, context::ConnectionFields},
+    objects::{Fingerprint, Key, OperatorContext, Secret, context::ConnectionFields, digest::hash_fields},
     verdict::{Connection, FleetSettings, Mode},
 };
 

@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use super::label_selector;
 use crate::{
     Settings,
-    extension::Extension,
-    managed,
+    data_plane::managed,
+    installation::extension::Extension,
     model::{
         common::messages,
         engine::{

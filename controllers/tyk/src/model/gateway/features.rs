@@ -2,7 +2,7 @@
 //! also needs the extensions that its tests combine it with.
 
 use crate::{
-    extension::{Extension, Extensions},
+    installation::extension::{Extension, Extensions},
     model::engine::facts::Abilities,
 };
 

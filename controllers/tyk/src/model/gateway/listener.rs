@@ -11,7 +11,7 @@ use super::{
     },
 };
 use crate::{
-    extension::Extension,
+    installation::extension::Extension,
     model::{
         common::{hostname, messages},
         engine::{

@@ -8,8 +8,8 @@ use serde_json::json;
 
 use super::connection;
 use crate::{
-    extension::Extension,
-    managed::{self, FEATURE, HOP_PORT},
+    data_plane::managed::{self, FEATURE, HOP_PORT},
+    installation::extension::Extension,
     model::{
         common::messages,
         engine::{
@@ -17,8 +17,7 @@ use crate::{
             view::View,
         },
     },
-    objects::{Gateway, Key, Kind, OperatorContext, managed::ManagedSettings},
-    observation::ObservationLevel,
+    objects::{Gateway, Key, Kind, OperatorContext, managed::ManagedSettings, observation::ObservationLevel},
     verdict::{Connection, ManagedPlane, PlaneDemand},
 };
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use super::{addresses, client_certificates};
 use crate::{
-    extension::Extension,
+    installation::extension::Extension,
     model::{
         common::messages,
         engine::{

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    extension::{Extension, Extensions},
+    installation::extension::{Extension, Extensions},
     model::{
         common::{hostname, messages},
         engine::facts::GatewayFacts,

@@ -7,7 +7,7 @@ use std::{
 };
 
 use crate::{
-    extension::Extensions,
+    installation::extension::Extensions,
     model::route::{
         closed_rules::{self, Closing},
         redirect::{Entrances, Origin},

@@ -12,7 +12,7 @@ use super::{claims::Claimant, place::Place};
 use crate::{
     model::common::maps::set_entry,
     objects::{Key, pattern::PathPattern},
-    ranked::{Branch, PathKind, RequestCheck, count_segments},
+    verdict::ranked::{Branch, PathKind, RequestCheck, count_segments},
 };
 
 /// The most branches and bytes of checks that the matches with conditions may have at one place.

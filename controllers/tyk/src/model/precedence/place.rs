@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, ops::Bound, sync::Arc};
 
-use crate::{model::common::hostname, ranked::PathKind};
+use crate::{model::common::hostname, verdict::ranked::PathKind};
 
 /// A host and path on one port of one Tyk.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

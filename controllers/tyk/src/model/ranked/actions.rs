@@ -9,7 +9,7 @@ use super::{
     sessions::SessionPods,
 };
 use crate::{
-    extension::Extension,
+    installation::extension::Extension,
     model::{
         common::hostname,
         engine::{facts::GatewayFacts, view::View},
@@ -23,11 +23,13 @@ use crate::{
         HttpRoute, KeyKind,
         route::{BackendRef, Filters, HeaderEdit, Match, PathRewrite, Redirect, Rule},
     },
-    ranked::{
-        CallType, Leaf, Location, MAX_PATH, MAX_SEGMENTS, RequestCheck, SLICES, Transport, TykPort,
-        is_rankable,
+    verdict::{
+        OperationPlan, StaticRedirect, Target,
+        ranked::{
+            CallType, Leaf, Location, MAX_PATH, MAX_SEGMENTS, RequestCheck, SLICES, Transport, TykPort,
+            is_rankable,
+        },
     },
-    verdict::{OperationPlan, StaticRedirect, Target},
 };
 
 const CONTEXT: &str = "in the OperatorContext of the GatewayClass";

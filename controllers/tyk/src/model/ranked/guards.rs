@@ -16,8 +16,10 @@ use crate::{
         },
     },
     objects::HttpRoute,
-    ranked::{Entrance, PathKind, PublicEntrance, Role, TykPort},
-    verdict::ApiPlan,
+    verdict::{
+        ApiPlan,
+        ranked::{Entrance, PathKind, PublicEntrance, Role, TykPort},
+    },
 };
 
 /// Offers the guard that keeps a route away from the hostname of another listener.

@@ -15,7 +15,7 @@ use crate::{
         route::{draft::TakenHost, redirect::Entrances},
     },
     objects::HttpRoute,
-    ranked::{ID_HOSTS, TykPort},
+    verdict::ranked::{ID_HOSTS, TykPort},
 };
 
 /// The most guards of one route, unless its Gateways' own listeners need more. Any team with a ListenerSet can add hostnames,

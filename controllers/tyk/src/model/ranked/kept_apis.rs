@@ -13,9 +13,11 @@ use super::{
     sessions::NEW_SESSIONS,
 };
 use crate::{
-    ranked::{Branch, Entrance, Forwarder, Preflights, RequestCheck, Role},
     translate::needs::DefinitionNeeds,
-    verdict::{ApiPlan, Spared, Standby},
+    verdict::{
+        ApiPlan, Spared, Standby,
+        ranked::{Branch, Entrance, Forwarder, Preflights, RequestCheck, Role},
+    },
 };
 
 /// Begins the labels of the leaves that format 2 has for an allowed origin.

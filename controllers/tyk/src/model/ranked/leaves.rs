@@ -11,15 +11,20 @@ use super::{
     sessions::{self, NEW_SESSIONS},
 };
 use crate::{
-    digest::hash_fields,
     model::route::weights,
-    objects::{route::Method, text::trim_path},
-    observation::{ObservationLevel, SPAN_TEXT},
-    ranked::{
-        Entrance, Forwarder, Leaf, Preflights, PublicEntrance, RankedApi, Role, Scopes, Transport, Way,
+    objects::{
+        digest::hash_fields,
+        observation::{ObservationLevel, SPAN_TEXT},
+        route::Method,
+        text::trim_path,
     },
     translate::{identity, identity_of, needs::DefinitionNeeds},
-    verdict::{ApiPlan, OperationPlan, Target},
+    verdict::{
+        ApiPlan, OperationPlan, Target,
+        ranked::{
+            Entrance, Forwarder, Leaf, Preflights, PublicEntrance, RankedApi, Role, Scopes, Transport, Way,
+        },
+    },
 };
 
 /// Plans the leaves of a route on one Gateway.

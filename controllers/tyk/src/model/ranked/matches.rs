@@ -23,7 +23,7 @@ use super::{
 };
 use crate::{
     annotation::RecordedIds,
-    extension::Extension,
+    installation::extension::Extension,
     model::{
         engine::{
             facts::{Attached, GatewayFacts},
@@ -48,9 +48,11 @@ use crate::{
         HttpRoute,
         route::{Match, Method, Rule},
     },
-    ranked::{Branch, Entrance, PathKind, PublicEntrance, Role, TykPort},
     translate::{identity_of, needs::DefinitionNeeds},
-    verdict::{ApiPlan, Connection, Spared},
+    verdict::{
+        ApiPlan, Connection, Spared,
+        ranked::{Branch, Entrance, PathKind, PublicEntrance, Role, TykPort},
+    },
 };
 
 type ActionsByPort = BTreeMap<Option<TykPort>, Vec<Action>>;

@@ -3,8 +3,10 @@
 use crate::{
     model::route::{backend::Resolved, weights},
     objects::route::{Mirror, Rule},
-    ranked::{Leaf, Mirroring, Transport},
-    verdict::Target,
+    verdict::{
+        Target,
+        ranked::{Leaf, Mirroring, Transport},
+    },
 };
 
 /// The longest time in milliseconds that a client waits for one mirror. A copy is lost if it has not reached the relay by then.

@@ -8,9 +8,11 @@ use std::{collections::BTreeMap, sync::Arc};
 use super::leaves::publish;
 use crate::{
     objects::route::Method,
-    ranked::{Branch, Leaf, RequestCheck, Role, Way},
     translate::{identity, needs::DefinitionNeeds},
-    verdict::{ApiPlan, Target},
+    verdict::{
+        ApiPlan, Target,
+        ranked::{Branch, Leaf, RequestCheck, Role, Way},
+    },
 };
 
 /// Returns the positions of the leaves among a route's APIs, by id.

@@ -4,13 +4,13 @@ use std::{fmt::Write as _, sync::Arc};
 
 use super::actions::Action;
 use crate::{
-    digest::hash_fields,
     objects::{
+        digest::hash_fields,
         pattern::PathPattern,
         route::{Cors, Match, Method, PathRewrite, Refinement, Rule},
     },
-    ranked::{Branch, MAX_LISTEN_PATTERN, PathKind, RequestCheck, Scopes, TykPort},
     translate::needs::DefinitionNeeds,
+    verdict::ranked::{Branch, MAX_LISTEN_PATTERN, PathKind, RequestCheck, Scopes, TykPort},
 };
 
 /// The length of a digest in a key or a hop's path.

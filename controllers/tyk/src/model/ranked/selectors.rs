@@ -15,9 +15,11 @@ use crate::{
         precedence::decision_lists::{Decisions, FALL_THROUGH_LIMIT, PLACE_LIMIT},
         route::draft::Offer,
     },
-    ranked::{Branch, Entrance, Role, Selector},
     translate::{identity, identity_of},
-    verdict::{ApiPlan, Notice, ParentVerdict, RouteVerdict},
+    verdict::{
+        ApiPlan, Notice, ParentVerdict, RouteVerdict,
+        ranked::{Branch, Entrance, Role, Selector},
+    },
 };
 
 /// The bytes of checks from other places that all selectors of a route share. A document has each check once per method, and

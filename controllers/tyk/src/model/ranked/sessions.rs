@@ -4,14 +4,16 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use crate::{
-    digest::hash_fields,
     model::route::backend::Resolved,
     objects::{
         Meta,
+        digest::hash_fields,
         route::{SessionCookie, ValueMatch},
     },
-    ranked::{Leaf, NewSessions, RequestCheck, Way},
-    verdict::Target,
+    verdict::{
+        Target,
+        ranked::{Leaf, NewSessions, RequestCheck, Way},
+    },
 };
 
 /// Ends the key of the hop that sets the cookie.

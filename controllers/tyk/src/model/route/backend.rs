@@ -6,7 +6,7 @@ use reconcile_kit::Condition;
 
 use super::backend_tls;
 use crate::{
-    extension::Extension,
+    installation::extension::Extension,
     model::{
         common::messages,
         engine::{facts::Fault, view::View},
@@ -18,8 +18,7 @@ use crate::{
         route::{BackendRef, Mirror, Rule},
         text::is_label,
     },
-    ranked::Transport,
-    target::NO_ENDPOINTS,
+    verdict::{NO_ENDPOINTS, ranked::Transport},
 };
 
 /// The appProtocol of HTTP/2 without TLS.

@@ -2,10 +2,10 @@
 //! planners build the APIs.
 
 use crate::{
-    extension::Extensions,
+    installation::extension::Extensions,
     model::common::messages,
     objects::route::{Match, Refinement, Rule},
-    ranked::is_rankable,
+    verdict::ranked::is_rankable,
 };
 
 /// Ends the message about a rule whose matches answer 500.

@@ -12,7 +12,7 @@ use crate::{
         slips::{self, Inspection},
         standby::mark_definition,
     },
-    extension::Extension,
+    installation::extension::Extension,
     model::{
         common::messages,
         engine::{

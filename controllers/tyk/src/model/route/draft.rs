@@ -199,7 +199,7 @@ impl DraftGateway {
 
 /// Reads the ids in a route's annotation; `None` without the annotation, or if the route has no use for it.
 pub(in crate::model) fn read_record(settings: &Settings, route: &HttpRoute) -> Option<RecordedIds> {
-    let own = crate::markers::annotation(&settings.controller_name);
+    let own = crate::installation::markers::annotation(&settings.controller_name);
     let (_, annotation) = route.marks.iter().find(|(name, _)| *name == own)?;
     Some(RecordedIds::parse(annotation))
 }

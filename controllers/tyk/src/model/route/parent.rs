@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use reconcile_kit::Condition;
 
 use crate::{
-    extension::Extension,
+    installation::extension::Extension,
     model::{
         common::messages,
         engine::{
@@ -55,7 +55,7 @@ impl ParentRefusal {
     pub(in crate::model) fn pause() -> Self {
         let message = format!(
             "Routewright does not create, update or repair the APIs of this route. Remove the annotation {} to resume",
-            crate::markers::PAUSE.0
+            crate::installation::markers::PAUSE.0
         );
         Self::keep(PAUSED, message)
     }

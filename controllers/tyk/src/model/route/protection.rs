@@ -16,7 +16,7 @@ use crate::{
         authentication::{Authentication, find_exemption},
         demands::{AUTHENTICATION, RuleDemand, format_demands},
     },
-    markers::REQUIRE_AUTHENTICATION,
+    installation::markers::REQUIRE_AUTHENTICATION,
     model::engine::{
         facts::{Attached, DocumentFault, GatewayFacts},
         graph::TargetKind,

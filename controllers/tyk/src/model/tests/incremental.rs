@@ -174,7 +174,7 @@ fn incremental_equals_scratch_with_listener_sets_and_data_planes() {
 
 fn with_every_protocol() -> Settings {
     Settings {
-        extensions: crate::extension::Extensions::known(),
+        extensions: crate::installation::extension::Extensions::known(),
         ..Settings::default()
     }
 }

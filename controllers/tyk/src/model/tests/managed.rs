@@ -5,10 +5,11 @@ use serde_json::{Value, json};
 use super::fixtures::*;
 use crate::{
     Settings,
-    extension::Extensions,
+    installation::extension::Extensions,
     model::Model,
-    objects::{Gateway, Kind, OperatorContext, Secret, managed::ReportedReadiness},
-    observation::ObservationLevel,
+    objects::{
+        Gateway, Kind, OperatorContext, Secret, managed::ReportedReadiness, observation::ObservationLevel,
+    },
     translate::identity,
     verdict::{Disposition, ManagedPlane, PlaneDemand},
 };
@@ -98,7 +99,7 @@ fn each_gateway_has_its_own_tyk_and_address() {
 
 #[test]
 fn a_plane_outlasts_the_context_of_its_class_with_its_certificates_but_not_a_refused_field() {
-    let generated = crate::managed::build_context_spec(&key("infra", "edge-tyk"), true);
+    let generated = crate::data_plane::managed::build_context_spec(&key("infra", "edge-tyk"), true);
     let secure = https("web", 443, "shop.example.com", &[secret_ref(None, "cert")]);
     let mut world = deployed()
         .with(context_with("edge-tyk", generated))

@@ -3,7 +3,7 @@
 
 use super::fixtures::*;
 use crate::{
-    markers::FINALIZER,
+    installation::markers::FINALIZER,
     objects::{
         Event, Gateway, HttpRoute, Key, Kind, Object, Problem, Service,
         context::ConnectionFields,

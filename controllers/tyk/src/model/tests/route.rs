@@ -2,7 +2,7 @@
 
 use super::fixtures::*;
 use crate::{
-    markers::{ANNOTATION, FINALIZER},
+    installation::markers::{ANNOTATION, FINALIZER},
     objects::{
         HttpRoute, Kind, Problem, Service,
         route::{HeaderEdit, Method, PathRewrite, Redirect},

@@ -8,7 +8,7 @@ use super::{
     needs::Needs,
 };
 use crate::{
-    extension::Extension,
+    installation::extension::Extension,
     objects::{
         field::Field,
         problem::Quoted,

@@ -4,7 +4,7 @@ use gateway_api::httproutes::{self as api, HttpRouteRulesMatchesPathType as Path
 
 use super::{Match, Method, Refinement, ValueMatch, needs::Needs};
 use crate::{
-    extension::Extension,
+    installation::extension::Extension,
     objects::{
         field::Field,
         pattern::check_pattern,

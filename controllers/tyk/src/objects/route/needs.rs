@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 
 use crate::{
-    extension::{Extension, Extensions},
+    installation::extension::{Extension, Extensions},
     objects::{Problem, field::Field},
 };
 

@@ -13,7 +13,7 @@ use super::{
     session::read_session,
 };
 use crate::{
-    extension::Extension,
+    installation::extension::Extension,
     objects::{
         KeyKind,
         field::{Field, non_empty},

@@ -6,7 +6,7 @@ use gateway_api::httproutes::HttpRouteParentRefs;
 use serde_json::Value;
 
 use super::{HttpRoute, ParentRef, Rule, rule::read_rule};
-use crate::markers::PAUSE;
+use crate::installation::markers::PAUSE;
 use crate::objects::{
     DecodeError, GATEWAY_GROUP, KeyKind, Meta, Scope,
     field::{Field, non_empty},

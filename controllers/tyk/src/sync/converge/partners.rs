@@ -4,8 +4,8 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use crate::{
     objects::Key,
-    partner::Partner,
     sync::desired::{Desired, Entry},
+    verdict::partner::Partner,
 };
 
 /// Whether a partner has handed in its part of the change.

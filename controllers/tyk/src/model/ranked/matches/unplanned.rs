@@ -12,8 +12,7 @@ use crate::{
         },
         route::{draft::DraftGateway, parent::Parents, protection::Protection},
     },
-    ranked::TykPort,
-    verdict::UnplannedLeaf,
+    verdict::{UnplannedLeaf, ranked::TykPort},
 };
 
 impl Matching<'_> {

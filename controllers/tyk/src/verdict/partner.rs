@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use crate::{objects::Key, verdict::RouteVerdict};
+use super::RouteVerdict;
+use crate::objects::Key;
 
 /// Another route whose change must reach Tyk in the same reload, because a host and path change hands.
 #[derive(Clone, Debug, PartialEq)]

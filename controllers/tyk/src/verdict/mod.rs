@@ -2,6 +2,11 @@
 //!
 //! Plain data, comparable, without clients and times. Controllers write it, `routewright translate` prints it.
 
+mod changes;
+pub mod partner;
+pub mod ranked;
+mod target;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::{Deref, DerefMut},
@@ -17,10 +22,13 @@ use crate::objects::{
     document::Document,
     hex,
     managed::{Infrastructure, ManagedSettings},
+    observation::ObservationLevel,
     route::{HeaderEdit, Method, ParentRef},
 };
-pub use crate::{changes::Changes, target::Target};
-use crate::{observation::ObservationLevel, ranked::Role};
+pub use changes::Changes;
+use ranked::Role;
+pub(crate) use target::NO_ENDPOINTS;
+pub use target::Target;
 
 /// A Warning or Normal event to publish on a transition.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -467,7 +475,7 @@ pub struct ApiPlan {
     /// The attached definition's document.
     pub base: Option<Arc<BaseDocument>>,
     /// The API's entrance and role; `None` without extensions.
-    pub ranked: Option<Box<crate::ranked::RankedApi>>,
+    pub ranked: Option<Box<crate::verdict::ranked::RankedApi>>,
 }
 
 impl ApiPlan {

@@ -1,4 +1,4 @@
-//! The objects that one step of the model has changed. Plain data; the verdicts themselves are in `verdict`.
+//! The objects that one step of the model has changed. Plain data, without the verdicts themselves.
 
 use std::collections::BTreeSet;
 

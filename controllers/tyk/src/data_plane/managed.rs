@@ -6,8 +6,7 @@ use std::ops::RangeInclusive;
 use serde_json::{Value, json};
 
 use crate::{
-    digest::hash_fields,
-    objects::{Fingerprint, Key},
+    objects::{Fingerprint, Key, digest::hash_fields},
     verdict::{Connection, FleetSettings, Mode},
 };
 

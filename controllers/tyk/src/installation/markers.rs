@@ -7,7 +7,7 @@ use reconcile_kit::hex::hex;
 use routewright_crds::{RECONCILE_ANNOTATION, RECONCILE_PAUSED};
 use sha2::{Digest, Sha256};
 
-use crate::CONTROLLER_NAME;
+use super::CONTROLLER_NAME;
 
 /// The finalizer of the default controllerName.
 pub const FINALIZER: &str = "routewright.dev/tyk-httproute";

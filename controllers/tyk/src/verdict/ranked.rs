@@ -6,12 +6,10 @@
 
 use std::sync::Arc;
 
-use crate::{
-    objects::{
-        pattern::MAX_GROWTH,
-        route::{Cors, Method, PathRewrite, ValueMatch},
-    },
-    target::Target,
+use super::target::Target;
+use crate::objects::{
+    pattern::MAX_GROWTH,
+    route::{Cors, Method, PathRewrite, ValueMatch},
 };
 
 /// The longest path of a match in bytes. Every public listen path is padded beyond this length.

@@ -115,14 +115,15 @@ fn rows(text: &str, name: &str, columns: usize) -> BTreeSet<Vec<String>> {
 fn tyk_model() -> String {
     let mut text = String::new();
     for folder in [
-        "model",
         "model/common",
         "model/engine",
         "model/gateway",
         "model/plain",
         "model/precedence",
+        "model/queries",
         "model/ranked",
         "model/route",
+        "model/stages",
         "controllers",
         "controllers/connectivity",
         "controllers/httproute",

@@ -27,32 +27,25 @@
 //! | `route` | the parents, backends and authentication of a route |
 //! | `plain` | the APIs of a route without extensions |
 //! | `ranked` | the APIs of a route with extensions |
-//!
-//! The files beside this one join the folders. `recompute` runs the stages, `queries`, `context_use` and `succession` read their results, and
-//! `declared_limits` names what Tyk still does differently.
+//! | `stages` | the order of all this: `planning`, `acceptance`, and which of them to run again |
+//! | `queries` | nothing; reads the results |
 
-mod acceptance;
-mod applied;
 mod common;
-mod context_use;
-mod declared_limits;
 mod engine;
 mod gateway;
 mod plain;
-mod planning;
 mod precedence;
 mod queries;
 mod ranked;
-mod recompute;
 mod route;
-mod succession;
+mod stages;
 #[cfg(test)]
 mod tests;
 
-pub use applied::AppliedDefinition;
 pub use common::hostname::intersect as intersect_hosts;
-pub use declared_limits::LIMITED;
 pub use gateway::{client_certificates::INSECURE_MODE, connection::connection_of};
-pub use recompute::{Input, Model};
+pub use queries::applied::AppliedDefinition;
+pub(crate) use queries::succession::Vacancy;
 pub use route::{definition::unavailable, filter::judge_filter};
-pub(crate) use succession::Vacancy;
+pub use stages::declared_limits::LIMITED;
+pub use stages::recompute::{Input, Model};

@@ -7,7 +7,7 @@
 //!                     graph ──▶ the stages to run again after the next event
 //! ```
 //!
-//! A new kind of input needs a map in `store` and a method in `view`. The loop that runs the stages is `model::recompute`.
+//! A new kind of input needs a map in `store` and a method in `view`. The loop that runs the stages is `stages::recompute`.
 
 pub(super) mod facts;
 pub(super) mod graph;

@@ -6,7 +6,7 @@
 //!  definition, filter   ──▶ protection ──▶ a document for each rule ─┘
 //! ```
 //!
-//! Both planners ask `closed_rules` which matches answer 500, and `size` whether the route is too large. `model::planning` runs
+//! Both planners ask `closed_rules` which matches answer 500, and `size` whether the route is too large. `stages::planning` runs
 //! these steps for one route.
 
 pub(super) mod backend;

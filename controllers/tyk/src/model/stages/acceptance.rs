@@ -7,17 +7,17 @@ use std::{
 
 use reconcile_kit::Condition;
 
-use super::{
-    common::messages,
-    engine::facts::RouteAnswer,
-    precedence::claims::{Claim, Claimant, Claims},
-    route::{
-        draft::{Draft, DraftGateway, Offer, TakenHost},
-        parent::{DraftParent, ParentRefusal},
-    },
-};
 use crate::{
     access::demands::OutrankedRules,
+    model::{
+        common::messages,
+        engine::facts::RouteAnswer,
+        precedence::claims::{Claim, Claimant, Claims},
+        route::{
+            draft::{Draft, DraftGateway, Offer, TakenHost},
+            parent::{DraftParent, ParentRefusal},
+        },
+    },
     objects::Key,
     translate::identity,
     verdict::{ApiPlan, Disposition, Dispositions, ParentVerdict, RouteVerdict, Spared},

@@ -6,24 +6,22 @@ use std::{
     sync::Arc,
 };
 
-use super::{
-    acceptance,
-    common::maps::{regroup, set_entry},
-    declared_limits,
-    engine::{
-        facts::{Answers, GatewayFacts},
-        graph::{Cell, CellKind, Graph, TargetKind},
-        store::Store,
-        view::View,
-    },
-    gateway::{class, conditions, listener_sets, shared_hosts},
-    planning,
-    precedence::{claims::Claims, decision_lists::Decisions},
-    ranked::selectors,
-    route::{backend_tls, definition, draft::Draft},
-};
+use super::{acceptance, declared_limits, planning};
 use crate::{
     Settings,
+    model::{
+        common::maps::{regroup, set_entry},
+        engine::{
+            facts::{Answers, GatewayFacts},
+            graph::{Cell, CellKind, Graph, TargetKind},
+            store::Store,
+            view::View,
+        },
+        gateway::{class, conditions, listener_sets, shared_hosts},
+        precedence::{claims::Claims, decision_lists::Decisions},
+        ranked::selectors,
+        route::{backend_tls, definition, draft::Draft},
+    },
     objects::{Event, Key},
     verdict::{Changes, GatewayVerdict},
 };
@@ -78,20 +76,20 @@ impl Pass {
 /// Objects seen, and the answers that follow from them.
 #[derive(Debug, Default)]
 pub struct Model {
-    pub(super) settings: Settings,
-    pub(super) store: Store,
-    pub(super) graph: Graph,
-    pub(super) answers: Answers,
-    pub(super) claims: Claims,
-    pub(super) decisions: Decisions,
+    pub(in crate::model) settings: Settings,
+    pub(in crate::model) store: Store,
+    pub(in crate::model) graph: Graph,
+    pub(in crate::model) answers: Answers,
+    pub(in crate::model) claims: Claims,
+    pub(in crate::model) decisions: Decisions,
     /// Gateways by the Tyk that they lead to.
     sites: BTreeMap<Arc<str>, BTreeSet<Key>>,
     /// Messages for Gateways that share hosts with other Gateways.
     shared: BTreeMap<Key, String>,
     /// The number of attached routes, by Gateway and listener index.
-    pub(super) counts: BTreeMap<(Key, usize), u32>,
+    pub(in crate::model) counts: BTreeMap<(Key, usize), u32>,
     /// Gateways through which a route cannot be served just now: it does not count for their listeners.
-    pub(super) failing: BTreeMap<Key, BTreeSet<Key>>,
+    pub(in crate::model) failing: BTreeMap<Key, BTreeSet<Key>>,
     /// The number of routes that use a BackendTLSPolicy, by policy and Gateway.
     policy_uses: BTreeMap<(Key, Key), u32>,
     /// The number of routes with a backend that speaks HTTP/2 without TLS, by Gateway.

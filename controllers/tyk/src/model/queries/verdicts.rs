@@ -2,15 +2,15 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use super::{
-    engine::{
-        graph::{Cell, CellKind, TargetKind},
-        store::is_context_ref,
-    },
-    recompute::Model,
-};
 use crate::{
     installation::extension::Extension,
+    model::{
+        engine::{
+            graph::{Cell, CellKind, TargetKind},
+            store::is_context_ref,
+        },
+        stages::recompute::Model,
+    },
     objects::{AuthenticationFilter, GatewayClass, Key, Kind, class::ParametersRef},
     verdict::{
         ClassVerdict, DefinitionVerdict, GatewayVerdict, ListenerSetVerdict, PolicyVerdict, RouteVerdict,
@@ -101,7 +101,7 @@ impl Model {
         self.answers.definitions.get(key)
     }
 
-    /// Returns an AuthenticationFilter. Its verdict follows from the object alone; see [`super::judge_filter`].
+    /// Returns an AuthenticationFilter. Its verdict follows from the object alone; see [`crate::model::judge_filter`].
     pub(crate) fn filter(&self, key: &Key) -> Option<&AuthenticationFilter> {
         self.store.filters.get(key)
     }

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use reconcile_kit::Condition;
 
-use super::{
-    precedence::decision_lists::Decisions,
-    route::{definition::CHOSEN_ADDRESS, draft::Offer},
-};
 use crate::{
+    model::{
+        precedence::decision_lists::Decisions,
+        route::{definition::CHOSEN_ADDRESS, draft::Offer},
+    },
     objects::{Key, KeyKind, route::Method},
     translate::needs::DefinitionNeeds,
     verdict::{

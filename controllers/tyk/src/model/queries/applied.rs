@@ -1,13 +1,15 @@
 //! Tells which definitions apply to a route, and what is wrong with them. Needs no connection to Tyk, and recomputes nothing.
 
-use super::{
-    engine::{
-        facts::{Attached, DocumentFault},
-        graph::TargetKind,
+use crate::{
+    model::{
+        engine::{
+            facts::{Attached, DocumentFault},
+            graph::TargetKind,
+        },
+        stages::recompute::Model,
     },
-    recompute::Model,
+    objects::Key,
 };
-use crate::objects::Key;
 
 /// The definition that gives a route its document on one or more of its Gateways.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

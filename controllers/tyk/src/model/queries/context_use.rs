@@ -2,16 +2,16 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use super::{
-    engine::{
-        facts::{ClassFacts, Unusable},
-        store::is_context_ref,
-    },
-    recompute::Model,
-};
 use crate::{
     data_plane::managed,
     installation::extension::Extension,
+    model::{
+        engine::{
+            facts::{ClassFacts, Unusable},
+            store::is_context_ref,
+        },
+        stages::recompute::Model,
+    },
     objects::{GatewayClass, Key},
     verdict::{Connection, ContextState, ContextVerdict, PlaneDemand},
 };

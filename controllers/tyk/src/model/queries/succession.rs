@@ -3,8 +3,8 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use super::{common::hostname, recompute::Model};
 use crate::{
+    model::{common::hostname, stages::recompute::Model},
     objects::{Key, route::Method},
     translate::identity,
     verdict::{

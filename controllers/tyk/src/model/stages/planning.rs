@@ -2,27 +2,27 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{
-    common::{hostname, messages},
-    engine::{facts::GatewayFacts, view::View},
-    plain::{apis::PlainPlanner, rules::Rules},
-    precedence::claims::Claim,
-    ranked::{isolation, matches::Matching},
-    route::{
-        backend::{self, Resolved},
-        backend_tls,
-        closed_rules::{self, Closing},
-        draft::{Draft, DraftGateway, read_record},
-        filter,
-        parent::{self, DraftParent, ParentRefusal, Parents, attached_parents},
-        protection::Protection,
-        size::RouteSize,
-    },
-};
 use crate::{
     access::filter::identify_policy_document,
     annotation::RecordedIds,
     installation::{extension::Extension, markers},
+    model::{
+        common::{hostname, messages},
+        engine::{facts::GatewayFacts, view::View},
+        plain::{apis::PlainPlanner, rules::Rules},
+        precedence::claims::Claim,
+        ranked::{isolation, matches::Matching},
+        route::{
+            backend::{self, Resolved},
+            backend_tls,
+            closed_rules::{self, Closing},
+            draft::{Draft, DraftGateway, read_record},
+            filter,
+            parent::{self, DraftParent, ParentRefusal, Parents, attached_parents},
+            protection::Protection,
+            size::RouteSize,
+        },
+    },
     objects::{HttpRoute, Key, KeyKind},
     verdict::{ApiPlan, Disposition, Notice},
 };

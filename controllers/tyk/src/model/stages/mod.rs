@@ -1,0 +1,9 @@
+//! Turns an input into new verdicts. `recompute` reruns only the stages that the input invalidates.
+//!
+//! A route passes `planning`, which drafts it by itself, and then `acceptance`, which applies the outcome of its claims.
+//! `declared_limits` finally names the requests that Tyk still treats differently.
+
+mod acceptance;
+pub(super) mod declared_limits;
+mod planning;
+pub(super) mod recompute;

@@ -112,6 +112,32 @@ impl ReconcileError {
     }
 }
 
+/// Classifies the error as [`ReconcileError::from_kube`] does, which also names the action.
+impl From<kube::Error> for ReconcileError {
+    fn from(error: kube::Error) -> Self {
+        Self::from_kube("a request to the API server", &error)
+    }
+}
+
+/// The class is [`ErrorClass::Invalid`]. The message leaves out a wrong value, which may come from a Secret.
+impl From<serde_json::Error> for ReconcileError {
+    fn from(error: serde_json::Error) -> Self {
+        let text = error.to_string();
+        let message = match text.rsplit_once(", expected ") {
+            Some((_, expected)) => format!("invalid JSON: expected {expected}"),
+            None => format!("invalid JSON: {text}"),
+        };
+        Self::new(ErrorClass::Invalid, message)
+    }
+}
+
+/// The class is [`ErrorClass::Transient`].
+impl From<std::io::Error> for ReconcileError {
+    fn from(error: std::io::Error) -> Self {
+        Self::new(ErrorClass::Transient, error.to_string())
+    }
+}
+
 /// The longest delay that the API server's flow control asks for. A proxy that asks for more must not blind the operator.
 const LONGEST_PAUSE: Duration = Duration::from_secs(32);
 /// The API limit of a condition's `message`, in bytes.
@@ -470,6 +496,34 @@ mod tests {
             ErrorClass::Transient
         );
         assert_eq!(classify_status(&status(403, "Forbidden")), ErrorClass::Forbidden);
+    }
+
+    #[test]
+    fn the_usual_errors_convert_with_their_class_and_without_a_wrong_value() {
+        let wrong = serde_json::from_value::<u16>("s3cret".into()).unwrap_err();
+        let refused = kube::Error::Api(Box::new(Status {
+            code: 403,
+            message: "pods is forbidden".into(),
+            ..Status::default()
+        }));
+        let errors: [ReconcileError; 3] = [
+            wrong.into(),
+            refused.into(),
+            std::io::Error::other("disk full").into(),
+        ];
+        assert_eq!(
+            errors
+                .each_ref()
+                .map(|error| (error.class, error.message.as_str())),
+            [
+                (ErrorClass::Invalid, "invalid JSON: expected u16"),
+                (
+                    ErrorClass::Forbidden,
+                    "a request to the API server: pods is forbidden"
+                ),
+                (ErrorClass::Transient, "disk full"),
+            ]
+        );
     }
 
     #[test]

@@ -52,5 +52,5 @@ pub use plan::{Applied, Plan, Settled, Verdict};
 pub use refusal::{RetryAfterLayer, RetryAfterService};
 pub use request::{BoxReconcile, Patched, Patches, Request};
 pub use status::{
-    Condition, ConditionStatus, Entries, Entry, Limits, Note, Report, StatusContract, StatusField,
+    Condition, ConditionStatus, Entries, Entry, Limits, Note, OwnedField, Report, StatusContract, StatusField,
 };

@@ -2,8 +2,8 @@
 
 pub use crate::{
     ApiKind, ChildPlan, ChildState, Children, Condition, Context, Controller, Desired, Effects, End,
-    ErrorClass, HoldReason, Object, Operator, Outcome, OwnerPatch, Plan, ReconcileError, Report, Request,
-    Requirements, StatusContract, StatusField, Undone,
+    ErrorClass, HoldReason, Object, Operator, Outcome, OwnedField, OwnerPatch, Plan, ReconcileError, Report,
+    Request, Requirements, StatusContract, StatusField, Undone,
     cache::Origin,
     operator::{ApiAccess, StartError, stop_signal},
 };

@@ -9,7 +9,10 @@ use kube::{
     Resource,
     core::{ApiResource, ObjectMeta},
 };
-use serde::{Deserialize, Deserializer, de::Error as _};
+use serde::{
+    Deserialize, Deserializer,
+    de::{DeserializeOwned, Error as _},
+};
 use serde_json::{Map, Value};
 
 /// Labels or annotations, sorted by key. A `BTreeMap` takes 640 bytes for its first entry; this list takes 32 for each.
@@ -149,6 +152,16 @@ impl Child {
             Value::Object(mut map) => map.remove(name).unwrap_or_default(),
             _ => Value::Null,
         }
+    }
+
+    /// Decodes the whole object, without managedFields.
+    ///
+    /// # Errors
+    /// The object does not fit the type.
+    pub fn decode<K: DeserializeOwned>(&self) -> Result<K, serde_json::Error> {
+        let mut object: Map<String, Value> = serde_json::from_str(&self.rest).unwrap_or_default();
+        object.insert("metadata".into(), serde_json::to_value(self.to_metadata())?);
+        serde_json::from_value(object.into())
     }
 
     /// The ownerReference with `controller: true`.

@@ -2,6 +2,9 @@
 
 use std::{sync::Arc, time::Duration};
 
+use kube::Resource;
+use serde::de::DeserializeOwned;
+
 use crate::cache::Child;
 use crate::error::ErrorClass;
 use crate::events::Note;
@@ -130,5 +133,15 @@ impl Children {
     /// The child of this kind and name, if the plan named it.
     pub fn find(&self, kind: &ApiKind, name: &str) -> Option<&SettledChild> {
         self.0.iter().find(|c| c.kind == *kind && c.name == name)
+    }
+
+    /// Returns the live child of this type and name, with its status. `None` if the plan has no such child, or if the
+    /// object is missing, foreign or does not fit the type.
+    pub fn get<K: Resource<DynamicType = ()> + DeserializeOwned>(&self, name: &str) -> Option<K> {
+        let child = self.find(&ApiKind::of::<K>(), name)?;
+        if matches!(child.state, ChildState::Foreign { .. }) {
+            return None;
+        }
+        child.live.as_ref()?.decode().ok()
     }
 }

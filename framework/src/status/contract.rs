@@ -24,6 +24,50 @@ impl StatusContract {
             mode: StatusMode::Apply,
         }
     }
+
+    /// Owns these top-level fields of `status`.
+    #[must_use]
+    pub const fn with_fields(self, fields: &'static [&'static str]) -> Self {
+        Self { fields, ..self }
+    }
+
+    /// Returns a field of this contract, for [`Report::set`](crate::Report::set). Keep it in a constant: a field that the
+    /// contract omits then fails the build.
+    ///
+    /// ```compile_fail,E0080
+    /// # use reconcile_kit::prelude::*;
+    /// const STATUS: StatusContract = StatusContract::apply("pages-status", &["Ready"]).with_fields(&["url"]);
+    /// const PORT: OwnedField = STATUS.field("port");
+    /// ```
+    ///
+    /// # Panics
+    /// The contract omits the field.
+    pub const fn field(&self, name: &'static str) -> OwnedField {
+        assert!(
+            contains(self.fields, name),
+            "the StatusContract omits this field: add it to `with_fields`"
+        );
+        OwnedField(name)
+    }
+}
+
+/// A top-level field of `status` that a [`StatusContract`] owns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OwnedField(pub(super) &'static str);
+
+// Constants can use neither iterators nor `==` on texts.
+const fn contains(names: &[&str], name: &str) -> bool {
+    match names {
+        [first, rest @ ..] => is_equal(first.as_bytes(), name.as_bytes()) || contains(rest, name),
+        [] => false,
+    }
+}
+
+const fn is_equal(one: &[u8], other: &[u8]) -> bool {
+    match (one, other) {
+        ([a, one @ ..], [b, other @ ..]) => *a == *b && is_equal(one, other),
+        _ => one.is_empty() && other.is_empty(),
+    }
 }
 
 /// The kind of request that writes a status, always guarded by the planned resourceVersion. Choose by the other writers of

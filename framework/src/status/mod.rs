@@ -28,7 +28,7 @@ mod undeclared;
 pub mod writer;
 
 pub use condition::{Condition, ConditionStatus};
-pub use contract::{StatusContract, StatusMode};
+pub use contract::{OwnedField, StatusContract, StatusMode};
 pub use memory::StatusMemory;
 pub use report::{Entries, Entry, Limits, Note, Report, StatusField};
 pub use reporter::Reporter;

@@ -5,6 +5,7 @@ use serde_json::{Map, Value};
 pub use crate::events::Note;
 use crate::outcome::Outcome;
 use crate::status::condition::{Condition, ConditionStatus};
+use crate::status::contract::OwnedField;
 
 /// The status, the events and the requeue after one reconcile.
 #[derive(Clone, Debug, PartialEq)]
@@ -138,6 +139,15 @@ impl Report {
     pub fn field(mut self, name: &'static str, value: StatusField) -> Self {
         self.fields.push((name, value));
         self
+    }
+
+    /// Sets a field of the contract to a plain value. `None` removes the field.
+    #[must_use]
+    pub fn set(self, field: OwnedField, value: impl Into<Value>) -> Self {
+        match value.into() {
+            Value::Null => self.field(field.0, StatusField::Clear),
+            value => self.field(field.0, StatusField::Set(value)),
+        }
     }
 
     /// Adds an event.

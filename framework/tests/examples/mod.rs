@@ -6,6 +6,9 @@ mod bare_layers;
 mod builder;
 use crate::common;
 mod comparison;
+#[path = "../../examples/deployment.rs"]
+#[allow(dead_code, unreachable_pub)]
+mod deployment;
 #[path = "../../examples/effects.rs"]
 #[allow(dead_code, unreachable_pub)]
 mod effects;
@@ -138,6 +141,56 @@ async fn a_page_whose_name_is_taken_says_so_and_is_published_when_the_name_is_fr
 #[test]
 fn the_readme_shows_the_example_that_the_tests_run() {
     assert!(include_str!("../../README.md").contains(include_str!("../../examples/operator.rs")));
+    assert!(include_str!("../../README.md").contains(include_str!("../../examples/deployment.rs")));
+}
+
+#[test]
+fn the_readme_names_the_versions_whose_types_the_api_has() {
+    let (readme, workspace) = (
+        include_str!("../../README.md"),
+        include_str!("../../../Cargo.toml"),
+    );
+    for name in ["kube", "k8s-openapi"] {
+        let [shown, used] = [readme, workspace].map(|text| {
+            let line = text.lines().find(|line| line.starts_with(&format!("{name} = ")));
+            line.unwrap().split('"').nth(1).unwrap()
+        });
+        assert_eq!(shown, used, "{name}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_page_is_ready_only_while_its_deployment_serves_the_current_text() {
+    let server = world();
+    server.serve(ResourceDef::custom("apps", "v1", "Deployment", "deployments"));
+    tokio::spawn(deployment::run(server.client_as("pages"), pending::<()>()));
+    let ready_replicas = || {
+        server.get("Page", "shop", "home").unwrap()["status"]
+            .get("readyReplicas")
+            .cloned()
+    };
+    let set_status = |status| server.set_status("Deployment", "shop", "home", status);
+    server.create(page("hello"));
+    says(&server, "False", "RollingOut", 1).await;
+    assert_eq!(ready_replicas(), None);
+
+    set_status(json!({"observedGeneration": 1, "replicas": 1, "updatedReplicas": 1, "readyReplicas": 1}));
+    says(&server, "True", "Served", 1).await;
+    assert_eq!(ready_replicas(), Some(json!(1)));
+
+    // The status of the Deployment still describes the old text.
+    server.edit("Page", "shop", "home", json!({"spec": {"text": "bye"}}));
+    says(&server, "False", "RollingOut", 2).await;
+    set_status(json!({"observedGeneration": 2, "replicas": 1, "updatedReplicas": 1}));
+    eventually(&server, "the removal of the field", || {
+        ready_replicas().is_none().then_some(())
+    })
+    .await;
+
+    tokio::time::sleep(Duration::from_secs(60)).await;
+    let mark = server.mark();
+    tokio::time::sleep(Duration::from_secs(3600)).await;
+    assert_eq!(server.writes_since(mark).len(), 0);
 }
 
 #[tokio::test(start_paused = true)]

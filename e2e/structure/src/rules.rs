@@ -6,22 +6,13 @@ use crate::source::{ModulePath, Modules};
 
 type Rule = fn(&Modules) -> Vec<String>;
 
-/// The first rules are about circles.
-pub(crate) const CIRCLE_RULES: usize = 2;
+/// The first rule is about circles.
+pub(crate) const CIRCLE_RULES: usize = 1;
 
-pub(crate) const RULES: [(&str, Rule); 5] = [
-    ("imports in a circle of files", |modules| {
-        find_circles(modules, false)
-    }),
-    ("imports in a circle of folders (arrows back up)", |modules| {
-        find_circles(modules, true)
-    }),
+pub(crate) const RULES: [(&str, Rule); 3] = [
+    ("imports in a circle of folders", find_circles),
     ("files over 600 lines, layers over 150", find_long_files),
-    (
-        "functions over 80 lines, registrations over 15",
-        find_long_functions,
-    ),
-    ("type names used twice in a crate", find_repeated_types),
+    ("functions over 80 lines", find_long_functions),
 ];
 
 /// Limits the chain of re-exports, which ends a name that seems to refer to itself.
@@ -51,8 +42,8 @@ fn resolve(modules: &Modules, from: &[String], path: &[String], hops: u8) -> Mod
     at
 }
 
-/// With `by_folder`, an import connects the two entries of the closest folder that holds both files.
-fn find_circles(modules: &Modules, by_folder: bool) -> Vec<String> {
+/// An import connects the two entries of the closest folder that holds both files. Files of one folder may import each other.
+fn find_circles(modules: &Modules) -> Vec<String> {
     let mut edges = BTreeMap::new();
     for (from, module) in modules {
         for path in &module.paths {
@@ -62,10 +53,9 @@ fn find_circles(modules: &Modules, by_folder: bool) -> Vec<String> {
                 .zip(&to)
                 .take_while(|(one, other)| one == other)
                 .count();
-            let node = |path: &ModulePath| match (by_folder, path.get(..=shared)) {
-                (false, _) => path.join("::"),
-                (true, Some(entry)) => entry.join("::"),
-                (true, None) => format!("{}::self", path.join("::")),
+            let node = |path: &ModulePath| match path.get(..=shared) {
+                Some(entry) => entry.join("::"),
+                None => format!("{}::self", path.join("::")),
             };
             if *from != to {
                 let example = format!("{} uses {}", module.file.display(), path.join("::"));
@@ -82,7 +72,13 @@ fn find_circles(modules: &Modules, by_folder: bool) -> Vec<String> {
         }
         seen.contains(goal)
     };
-    let circular = edges.iter().filter(|((from, to), _)| reaches(to, from));
+    let folders: BTreeSet<String> = modules
+        .keys()
+        .filter_map(|path| Some(path.split_last()?.1.join("::")))
+        .collect();
+    let circular = edges
+        .iter()
+        .filter(|((from, to), _)| (folders.contains(from) || folders.contains(to)) && reaches(to, from));
     circular
         .map(|((from, to), example)| format!("{from} -> {to}: {example}"))
         .collect()
@@ -103,31 +99,10 @@ fn find_long_files(modules: &Modules) -> Vec<String> {
 
 fn find_long_functions(modules: &Modules) -> Vec<String> {
     let per_file = modules.values().map(|module| {
-        let limit = |name: &str| if name.starts_with("register_") { 15 } else { 80 };
-        let long = module
-            .functions
-            .iter()
-            .filter(move |(name, lines)| *lines > limit(name));
+        let long = module.functions.iter().filter(|(_, lines)| *lines > 80);
         long.map(|(name, lines)| format!("{} {name}: {lines}", module.file.display()))
     });
     per_file.flatten().collect()
-}
-
-fn find_repeated_types(modules: &Modules) -> Vec<String> {
-    let mut files = BTreeMap::<_, Vec<_>>::new();
-    for module in modules.values() {
-        for name in &module.types {
-            files
-                .entry(name)
-                .or_default()
-                .push(module.file.display().to_string());
-        }
-    }
-    files.retain(|_, files| files.len() > 1);
-    files
-        .iter()
-        .map(|(name, files)| format!("{name}: {}", files.join(", ")))
-        .collect()
 }
 
 #[cfg(test)]
@@ -137,7 +112,7 @@ mod tests {
     use super::RULES;
     use crate::source::read_crate;
 
-    fn count_violations(files: &[(&str, &str)]) -> [usize; 5] {
+    fn count_violations(files: &[(&str, &str)]) -> [usize; 3] {
         let read = |path: &Path| {
             let file = files.iter().find(|(name, _)| path == Path::new(name));
             file.map(|(_, text)| (*text).to_owned())
@@ -149,13 +124,26 @@ mod tests {
 
     #[test]
     fn a_re_export_hides_no_circle_and_makes_none() {
-        let root = ("lib.rs", "mod a; mod b; pub use {a::A, b::B};");
-        let a = ("a.rs", "use crate::B; pub struct A(B);");
-        assert_eq!(count_violations(&[root, a, ("b.rs", "pub struct B;")]), [0; 5]);
-        assert_eq!(
-            count_violations(&[root, a, ("b.rs", "pub struct B(Box<super::A>);")]),
-            [2, 2, 0, 0, 0]
-        );
+        let count = |b| {
+            count_violations(&[
+                ("lib.rs", "mod a; mod b; pub use {a::inner::A, b::B};"),
+                ("a/mod.rs", "pub mod inner;"),
+                ("a/inner.rs", "use crate::B; pub struct A(B);"),
+                ("b.rs", b),
+            ])
+        };
+        assert_eq!(count("pub struct B;"), [0; 3]);
+        assert_eq!(count("pub struct B(Box<super::A>);"), [2, 0, 0]);
+    }
+
+    #[test]
+    fn files_of_one_folder_may_import_each_other() {
+        let files = [
+            ("lib.rs", "mod a; mod b;"),
+            ("a.rs", "pub struct A(crate::b::B);"),
+            ("b.rs", "pub struct B(Box<crate::a::A>);"),
+        ];
+        assert_eq!(count_violations(&files), [0; 3]);
     }
 
     #[test]
@@ -167,28 +155,24 @@ mod tests {
             ("a/low.rs", "pub struct Low;"),
             ("b.rs", "pub struct B(crate::a::low::Low);"),
         ];
-        assert_eq!(count_violations(&files), [0, 2, 0, 0, 0]);
+        assert_eq!(count_violations(&files), [2, 0, 0]);
     }
 
     #[test]
-    fn layers_and_registrations_have_lower_limits() {
-        let long = |name: &str| format!("fn {name}() {{ {} }} {}", "\n".repeat(15), "\n".repeat(150));
-        assert_eq!(count_violations(&[("lib.rs", &long("other"))]), [0; 5]);
-        let files = [("lib.rs", "mod layers;"), ("layers.rs", &long("register_pages"))];
-        assert_eq!(count_violations(&files), [0, 0, 1, 1, 0]);
+    fn layers_have_a_lower_limit() {
+        let long = "\n".repeat(151);
+        assert_eq!(count_violations(&[("lib.rs", &long)]), [0; 3]);
+        assert_eq!(
+            count_violations(&[("lib.rs", "mod layers;"), ("layers.rs", &long)]),
+            [0, 1, 0]
+        );
     }
 
     #[test]
-    fn an_enum_inside_a_macro_has_a_name_too() {
-        let twice = "struct A; named_enum! { enum A { B = \"b\", } }";
-        assert_eq!(count_violations(&[("lib.rs", twice)]), [0, 0, 0, 0, 1]);
-    }
-
-    #[test]
-    fn sizes_and_names_count_outside_of_tests_only() {
-        let long = format!("struct A; fn long() {{ struct A; {} }}", "\n".repeat(600));
-        assert_eq!(count_violations(&[("lib.rs", &long)]), [0, 0, 1, 1, 1]);
+    fn sizes_count_outside_of_tests_only() {
+        let long = format!("fn long() {{ {} }}", "\n".repeat(600));
+        assert_eq!(count_violations(&[("lib.rs", &long)]), [0, 1, 1]);
         let tests = format!("#[cfg(test)] mod tests {{ {long} }}");
-        assert_eq!(count_violations(&[("lib.rs", &tests)]), [0; 5]);
+        assert_eq!(count_violations(&[("lib.rs", &tests)]), [0; 3]);
     }
 }

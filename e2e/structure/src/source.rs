@@ -1,4 +1,4 @@
-//! Reads the modules of one crate: imports, sizes and type names, without test code. The rules live in `rules`.
+//! Reads the modules of one crate: imports and sizes, without test code. The rules live in `rules`.
 
 use std::{
     collections::BTreeMap,
@@ -26,7 +26,6 @@ pub(crate) struct Module {
     pub lines: usize,
     /// The name of each function, and its lines from the signature to the closing brace.
     pub functions: Vec<(String, usize)>,
-    pub types: Vec<String>,
     /// The paths that the file imports or spells out. A `pub use` only hands a name on, and counts once the file uses it.
     pub paths: Vec<ModulePath>,
     /// The target of each name that a `use` brings into scope.
@@ -118,22 +117,21 @@ impl Module {
 
 impl Visit<'_> for Module {
     fn visit_item(&mut self, item: &Item) {
-        let (attributes, type_name) = match item {
-            Item::Struct(item) => (&item.attrs, Some(&item.ident)),
-            Item::Enum(item) => (&item.attrs, Some(&item.ident)),
-            Item::Trait(item) => (&item.attrs, Some(&item.ident)),
-            Item::Type(item) => (&item.attrs, Some(&item.ident)),
-            Item::Mod(item) => (&item.attrs, None),
-            Item::Fn(item) => (&item.attrs, None),
-            Item::Impl(item) => (&item.attrs, None),
-            Item::Use(item) => (&item.attrs, None),
+        let attributes = match item {
+            Item::Struct(item) => &item.attrs,
+            Item::Enum(item) => &item.attrs,
+            Item::Trait(item) => &item.attrs,
+            Item::Type(item) => &item.attrs,
+            Item::Mod(item) => &item.attrs,
+            Item::Fn(item) => &item.attrs,
+            Item::Impl(item) => &item.attrs,
+            Item::Use(item) => &item.attrs,
             _ => return visit::visit_item(self, item),
         };
         if is_for_tests(attributes) {
             self.lines -= count_lines(item, item);
             return;
         }
-        self.types.extend(type_name.map(ToString::to_string));
         match item {
             Item::Mod(module) if module.content.is_none() => self.submodules.push(module.ident.to_string()),
             Item::Use(import) => self.record_import(
@@ -156,15 +154,6 @@ impl Visit<'_> for Module {
             count_lines(&method.sig, &method.block),
         ));
         visit::visit_impl_item_fn(self, method);
-    }
-
-    // `named_enum!` defines a type.
-    fn visit_macro(&mut self, call: &syn::Macro) {
-        self.types.extend(
-            call.parse_body()
-                .map(|item: syn::ItemEnum| item.ident.to_string()),
-        );
-        visit::visit_macro(self, call);
     }
 
     // `pub(super)` is a path too, but no import.

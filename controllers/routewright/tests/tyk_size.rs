@@ -1,23 +1,12 @@
 //! The cost of many or large routes: bytes per route, reloads per burst, and the memory of the largest documents.
 //! A program of its own, since it counts every allocation.
 #![allow(
-    dead_code,
-    unused_imports,
-    unreachable_pub,
     clippy::unwrap_used,
     clippy::expect_used,
     clippy::panic,
     clippy::indexing_slicing,
     clippy::print_stdout
 )]
-
-#[path = "tyk/tyk_sync/stage.rs"]
-mod stage;
-mod support;
-#[path = "support/tyk_burst.rs"]
-mod tyk_burst;
-#[path = "support/tyk_objects.rs"]
-mod tyk_objects;
 
 use std::{
     alloc::{GlobalAlloc, Layout, System},
@@ -44,9 +33,9 @@ use routewright_tyk::{
 };
 use serde_json::{Value, json};
 
-use stage::{Stage, api, settings};
+use routewright_operator_fixtures::{support, tyk_burst::Burst, tyk_objects};
+use routewright_tyk_fixtures::stage::{self, Stage, api, settings};
 use tokio::time::sleep;
-use tyk_burst::Burst;
 
 struct Counting;
 

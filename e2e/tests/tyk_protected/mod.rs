@@ -1,7 +1,6 @@
 //! No order of writes opens a protected route, and filters, policies and keys mean what they say. A managed data plane with two Pods
 //! of the Tyk Gateway in `TYK_GATEWAY_BIN` serves the requests, and a real OpenID provider issues the tokens.
 
-mod orders;
 mod provider;
 
 use std::cell::Cell;
@@ -17,8 +16,8 @@ use serde_json::{Value, json};
 use crate::chart::release::{Release, SOON};
 use crate::tyk_access::{Shop, TYK_API, decode, tally};
 use crate::tyk_managed::Site;
-use orders::{Expectation, Move, Setting, build_filter};
 use provider::{Provider, USERS};
+use routewright_fixtures::orders::{Expectation, Move, Setting, build_filter};
 
 /// All that a user writes for JWTs, beside one line in the route.
 const FILTER: &str = "\

@@ -16,9 +16,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::{error::ERROR_TEXT_CAP, *};
 
-// That of the integration tests: a line of path costs less than a third copy.
-#[path = "../../../routewright/tests/support/tls.rs"]
-mod tls;
+use routewright_fixtures::tls;
 
 const TOKEN: &str = "s3cr3t-t0ken";
 const ID: &str = "52aeafb07876d25151168a49e34186f554365aead88fe16d4fa0e57e3898cc45";

@@ -7,19 +7,12 @@
     clippy::print_stdout
 )]
 
-#[path = "../support/tyk_places.rs"]
-mod places;
-#[path = "../support/process.rs"]
-mod process;
-#[path = "../support/mod.rs"]
-mod support;
-#[path = "../support/tyk_gateway.rs"]
-mod tyk_gateway;
-#[path = "../support/tyk_objects.rs"]
-mod tyk_objects;
-
 mod cleanup;
 mod cli;
 mod diagnose;
+mod process;
 mod proxy;
 mod telemetry;
+
+use routewright_operator_fixtures::{support, tyk_objects};
+use routewright_tyk_fixtures::places;

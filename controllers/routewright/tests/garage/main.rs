@@ -6,12 +6,8 @@
     clippy::indexing_slicing
 )]
 
-#[path = "../support/keys.rs"]
-mod key_objects;
-#[path = "../support/mod.rs"]
-mod support;
-#[path = "../support/tls.rs"]
-mod tls;
-
 mod exposure;
 mod garage_stories;
+
+use routewright_fixtures::tls;
+use routewright_operator_fixtures::{key_objects, support};

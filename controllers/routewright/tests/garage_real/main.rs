@@ -11,17 +11,11 @@
     clippy::print_stderr
 )]
 
-#[path = "../support/keys.rs"]
-mod key_objects;
-#[path = "../support/skip.rs"]
-mod skip;
-#[path = "../support/mod.rs"]
-mod support;
-
 mod calls;
 mod hosts;
 mod keys;
 mod proxy;
-mod real;
 mod rules;
 mod sweep;
+
+use routewright_operator_fixtures::{key_objects, real_garage as real, support};

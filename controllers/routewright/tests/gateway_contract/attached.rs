@@ -13,7 +13,7 @@ use crate::{
     Backends, Case,
     gateway::Gateway,
     methods::at,
-    support::{self, every_method, methods, redirect, request},
+    plans::{self, every_method, methods, redirect, request},
 };
 
 /// A definition that asks for a key, with operations and their middleware.
@@ -48,7 +48,7 @@ fn operation(id: &str) -> Value {
 
 fn attach(mut plan: ApiPlan, document: Value) -> ApiPlan {
     assert_eq!(base::check(&document), Ok(()));
-    plan.base = support::base(document);
+    plan.base = plans::base(document);
     assert_eq!(attach::conflict(&plan), Ok(None));
     plan
 }
@@ -422,7 +422,7 @@ pub(crate) fn another_spelling_of_a_key_is_the_same_to_tyk(backends: &Backends) 
     let with = |path: &str, document: Value| {
         assert!(base::check(&document).is_err(), "{document}");
         ApiPlan {
-            base: support::base(document),
+            base: plans::base(document),
             ..at(path, backends)
         }
     };

@@ -9,7 +9,7 @@ use crate::{
     Backends, Case,
     gateway::Gateway,
     methods::at,
-    support::{base, target, unresolved},
+    plans::{base, target, unresolved},
 };
 
 /// Sends `number` requests and counts the answers by backend; failures count by their status.

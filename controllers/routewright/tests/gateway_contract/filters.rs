@@ -8,7 +8,7 @@ use routewright_tyk::{
 use crate::{
     Backends, Case,
     methods::at,
-    support::{every_method, full_path, methods, redirect, request, response, target, unresolved},
+    plans::{every_method, full_path, methods, redirect, request, response, target, unresolved},
 };
 
 pub(crate) fn request_headers_are_set_and_removed(backends: &Backends) -> Case {

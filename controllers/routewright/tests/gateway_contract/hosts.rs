@@ -7,7 +7,7 @@ use routewright_tyk::{
 };
 use sha2::{Digest as _, Sha256};
 
-use crate::{Backends, Case, gateway::Switches, methods::at, support::target};
+use crate::{Backends, Case, gateway::Switches, methods::at, plans::target};
 
 fn on(host: &str, path: &str, backends: &Backends) -> ApiPlan {
     ApiPlan {
@@ -44,7 +44,7 @@ pub(crate) fn a_wildcard_host(backends: &Backends) -> Case {
 
 pub(crate) fn the_root_path(backends: &Backends) -> Case {
     let mut replaced = on("root2.example.test", "/", backends);
-    replaced.operations = crate::support::every_method(&crate::support::full_path("/new"));
+    replaced.operations = crate::plans::every_method(&crate::plans::full_path("/new"));
     let mut prefixed = on("root3.example.test", "/", backends);
     prefixed.prefix = Some("/new".to_owned());
     Case::new(

@@ -20,15 +20,10 @@
 mod attached;
 mod backends;
 mod filters;
-mod gateway;
 mod hosts;
 mod methods;
 mod rest;
 mod stories;
-#[path = "../pure/tyk_translate/support.rs"]
-mod support;
-#[path = "../support/tyk_gateway.rs"]
-mod tyk_gateway;
 
 use std::{
     collections::BTreeMap,
@@ -37,13 +32,16 @@ use std::{
     time::Instant,
 };
 
-use gateway::{Gateway, Given, Switches};
 use routewright_tyk::{
     objects::Key,
     translate::{Owner, stamp, translate},
     verdict::ApiPlan,
 };
-use tyk_gateway::wire::{self, Echo};
+use routewright_tyk_fixtures::{
+    gateway::{self, Gateway, Given, Switches},
+    plans, tyk_gateway,
+    wire::{self, Echo},
+};
 
 /// Backends that say what they got.
 pub(crate) struct Backends {

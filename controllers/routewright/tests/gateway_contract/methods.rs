@@ -8,7 +8,7 @@ use routewright_tyk::{
 
 use crate::{
     Backends, Case,
-    support::{full_path, methods, plan, target},
+    plans::{full_path, methods, plan, target},
 };
 
 /// A plan for a path with one backend and every method.

@@ -11,7 +11,7 @@ use routewright_tyk::{
 };
 use serde_json::Value;
 
-use crate::{Backends, Case, support::target};
+use crate::{Backends, Case, plans::target};
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/pure/translate/stories");
 

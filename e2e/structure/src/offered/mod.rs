@@ -3,7 +3,6 @@
 //! The guard reads sources and needs no build. So it cannot see auto traits such as `Send`, whether a trait works as
 //! `dyn`, or the version of a dependency whose types are part of the API.
 
-mod listing;
 mod macros;
 mod names;
 mod spelling;
@@ -11,7 +10,7 @@ mod surface;
 
 use std::{fs, path::Path};
 
-use listing::{Listing, assert_unbroken, assert_verdict, locate, read_released};
+use routewright_fixtures::listing::{Listing, assert_unbroken, assert_verdict, locate, read_released};
 
 const CRATES: [(&str, &str); 3] = [
     ("reconcile-kit", "framework"),

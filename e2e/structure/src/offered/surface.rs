@@ -6,12 +6,12 @@ use quote::quote;
 use syn::{Attribute, Fields, ImplItem, Item, ItemImpl, ItemTrait, TraitItem};
 
 use super::{
-    listing::Listing,
     macros::{split_at, split_rules},
     names::{Crate, Target, describe, is_public, list_arguments, list_imports, target_of},
     spelling::Scope,
 };
 use crate::source::is_for_tests;
+use routewright_fixtures::listing::Listing;
 
 pub(super) fn list_surface(source: &Crate) -> Listing {
     let mut listing = Listing::default();

@@ -3,14 +3,14 @@
 
 mod exit_codes;
 mod flags;
-#[path = "../../../../../e2e/structure/src/offered/listing.rs"]
-mod listing;
 mod manifests;
 mod metrics;
 mod schema;
 mod variables;
 
 use std::{fs, path::Path};
+
+use routewright_fixtures::listing;
 
 fn read(path: &str) -> String {
     fs::read_to_string(listing::locate(path)).unwrap_or_else(|error| panic!("{path}: {error}"))

@@ -11,7 +11,7 @@ use routewright_tyk::{
 };
 use serde_json::{Value, json};
 
-use super::support::*;
+use super::plans::*;
 
 fn with(document: Value) -> ApiPlan {
     ApiPlan {

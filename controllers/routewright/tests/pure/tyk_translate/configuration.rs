@@ -6,7 +6,7 @@ use routewright_tyk::{
 };
 use serde_json::{Value, json};
 
-use super::support::*;
+use super::plans::*;
 
 /// The whole document of a route with a wildcard host and some methods: read it once, then trust the parts.
 #[test]

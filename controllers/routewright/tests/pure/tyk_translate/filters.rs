@@ -7,7 +7,7 @@ use routewright_tyk::{
 };
 use serde_json::{Value, json};
 
-use super::support::*;
+use super::plans::*;
 
 const REQUEST: &str = "/middleware/global/transformRequestHeaders";
 const RESPONSE: &str = "/middleware/global/transformResponseHeaders";

@@ -7,7 +7,7 @@ use routewright_tyk::{
     translate::identity,
 };
 
-use super::support::*;
+use super::plans::*;
 
 /// The form of an id.
 #[test]

@@ -3,7 +3,7 @@
 use routewright_tyk::objects::route::Method;
 use serde_json::{Value, json};
 
-use super::support::*;
+use super::plans::*;
 
 const FORBIDDEN: &str = "/errorOverrides/value/403";
 

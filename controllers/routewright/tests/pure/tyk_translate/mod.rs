@@ -9,4 +9,5 @@ mod manifests;
 mod methods;
 mod observed;
 mod properties;
-mod support;
+
+use routewright_tyk_fixtures::plans;

@@ -3,7 +3,7 @@
 use routewright_tyk::{objects::observation::ObservationLevel, translate::EXTENSION, verdict::ApiPlan};
 use serde_json::{Value, json};
 
-use super::support::{api, base, extension, plan, text};
+use super::plans::{api, base, extension, plan, text};
 
 fn observed(observation: ObservationLevel, definition: Option<Value>) -> ApiPlan {
     ApiPlan {

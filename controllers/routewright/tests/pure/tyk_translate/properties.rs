@@ -19,7 +19,7 @@ use routewright_tyk::{
 };
 use serde_json::{Value, json};
 
-use super::support;
+use super::plans;
 
 /// Text that comes close to what Tyk looks for, and sometimes is it.
 fn awkward() -> impl Strategy<Value = String> {
@@ -114,21 +114,21 @@ fn plan() -> impl Strategy<Value = ApiPlan> {
             targets,
             prefix,
             operations: operations.into(),
-            ..support::plan()
+            ..plans::plan()
         })
 }
 
 #[test]
 fn a_plain_plan_is_certain_and_one_that_may_be_refused_is_not() {
-    let mut plan = support::plan();
-    plan.operations = support::every_method(&support::request(&[("X-A", "$5")], &[]));
+    let mut plan = plans::plan();
+    plan.operations = plans::every_method(&plans::request(&[("X-A", "$5")], &[]));
     assert!(is_surely_translatable(&plan));
     for change in [
         (|plan| plan.operations.clear()) as fn(&mut ApiPlan),
         |plan| plan.path = "/$secret_env.X".to_owned(),
         |plan| plan.prefix = Some("/env://X".to_owned()),
         |plan| plan.tags = ["$tyk_context.x".to_owned()].into(),
-        |plan| plan.operations = support::every_method(&support::request(&[("X-A", "$kv{x}")], &[])),
+        |plan| plan.operations = plans::every_method(&plans::request(&[("X-A", "$kv{x}")], &[])),
         |plan| {
             plan.operations
                 .values_mut()
@@ -172,8 +172,8 @@ proptest! {
     /// Nor does the message repeat the value.
     #[test]
     fn a_refusal_names_the_place_and_not_the_value(value in "\\$secret_env\\.[A-Z]{8}") {
-        let mut plan = support::plan();
-        plan.operations = support::every_method(&support::request(&[("X-A", &value)], &[]));
+        let mut plan = plans::plan();
+        plan.operations = plans::every_method(&plans::request(&[("X-A", &value)], &[]));
         let message = made(&plan).unwrap_err().to_string();
         prop_assert!(message.contains("transformRequestHeaders.add[0].value"), "{message}");
         prop_assert!(!message.contains(&value["$secret_env.".len()..]), "{message}");
@@ -204,7 +204,7 @@ proptest! {
     #[test]
     fn an_empty_definition_adds_nothing(plan in plan()) {
         let mut attached = plan.clone();
-        attached.base = support::base(json!({"x-tyk-api-gateway": {}}));
+        attached.base = plans::base(json!({"x-tyk-api-gateway": {}}));
         prop_assert_eq!(made(&plan), made(&attached));
     }
 
@@ -219,7 +219,7 @@ proptest! {
             path: fields[2].clone(),
             gateway: Key::new(&fields[3], &fields[4]),
             host: Some(fields[5].clone()).filter(|host| !host.is_empty()),
-            ..support::plan()
+            ..plans::plan()
         };
         prop_assert_eq!(one == other, identity(&plan(&one)) == identity(&plan(&other)));
     }
@@ -272,10 +272,10 @@ fn tree() -> impl Strategy<Value = Value> {
 fn sound() -> impl Strategy<Value = ApiPlan> {
     let operation = prop_oneof![
         4 => Just(OperationPlan::default()),
-        1 => Just(support::request(&[("X-A", "1")], &["X-B"])),
-        1 => Just(support::response(&[("X-A", "1")], &[])),
-        1 => Just(support::full_path("/new")),
-        1 => Just(support::redirect("https://example.org/", 301)),
+        1 => Just(plans::request(&[("X-A", "1")], &["X-B"])),
+        1 => Just(plans::response(&[("X-A", "1")], &[])),
+        1 => Just(plans::full_path("/new")),
+        1 => Just(plans::redirect("https://example.org/", 301)),
     ];
     (
         prop::option::of("[a-z]{1,3}\\.[a-z]{2}"),
@@ -288,7 +288,7 @@ fn sound() -> impl Strategy<Value = ApiPlan> {
             path,
             prefix,
             operations: operations.into(),
-            ..support::plan()
+            ..plans::plan()
         })
 }
 
@@ -331,7 +331,7 @@ proptest! {
     #[test]
     fn any_definition_is_refused_or_joined(document in definition(), plan in sound()) {
         let mut attached = plan.clone();
-        attached.base = support::base(document.clone());
+        attached.base = plans::base(document.clone());
         let checked = base::check(&document);
         let conflict = attach::conflict(&attached);
         let joined = made(&attached);
@@ -463,7 +463,7 @@ fn permuted_filters_give_equal_bytes() {
             }
             let plan = ApiPlan {
                 operations: operations.into(),
-                ..support::plan()
+                ..plans::plan()
             };
             bytes.insert(made(&plan).unwrap().canonical());
         }
@@ -487,22 +487,22 @@ fn every_token_is_refused_in_every_value() {
         }),
         ("prefix", |plan, value| plan.prefix = Some(format!("/{value}"))),
         ("full path", |plan, value| {
-            plan.operations = support::every_method(&support::full_path(&format!("/{value}")));
+            plan.operations = plans::every_method(&plans::full_path(&format!("/{value}")));
         }),
         ("redirect", |plan, value| {
-            plan.operations = support::every_method(&support::redirect(&value, 302));
+            plan.operations = plans::every_method(&plans::redirect(&value, 302));
         }),
         ("request header", |plan, value| {
-            plan.operations = support::every_method(&support::request(&[("X-A", &value)], &[]));
+            plan.operations = plans::every_method(&plans::request(&[("X-A", &value)], &[]));
         }),
         ("response header", |plan, value| {
-            plan.operations = support::every_method(&support::response(&[], &[&value]));
+            plan.operations = plans::every_method(&plans::response(&[], &[&value]));
         }),
     ];
     for token in text::TOKENS {
         for (place, put) in places {
             for value in [format!("a{token}b"), token.to_uppercase()] {
-                let mut plan = support::plan();
+                let mut plan = plans::plan();
                 put(&mut plan, value);
                 assert!(
                     matches!(made(&plan), Err(Refusal::Token { token: found, .. }) if found == token || token.ends_with(found)),
@@ -516,8 +516,8 @@ fn every_token_is_refused_in_every_value() {
 /// A user who may write a definition in a namespace may have no right to the gateway's secrets.
 #[test]
 fn a_token_in_an_attached_definition_is_refused() {
-    let mut plan = support::plan();
-    plan.base = support::base(
+    let mut plan = plans::plan();
+    plan.base = plans::base(
         json!({"x-tyk-api-gateway": {"middleware": {"global": {"transformRequestHeaders": {
             "enabled": true, "add": [{"name": "X-Key", "value": "$secret_env.key"}],
         }}}}}),
@@ -532,8 +532,8 @@ fn a_token_in_an_attached_definition_is_refused() {
 #[test]
 fn only_the_definition_may_pass_a_claim_and_the_clients_own_header_is_removed() {
     const CLAIM: &str = "$tyk_context.jwt_claims_sub";
-    let mut plan = support::plan();
-    plan.base = support::base(
+    let mut plan = plans::plan();
+    plan.base = plans::base(
         json!({"x-tyk-api-gateway": {"middleware": {"global": {"transformRequestHeaders": {
             "enabled": true, "add": [{"name": "X-User-ID", "value": CLAIM}, {"name": "X-Fixed", "value": "1"}],
         }}}}}),
@@ -542,6 +542,6 @@ fn only_the_definition_may_pass_a_claim_and_the_clients_own_header_is_removed() 
     let transform = &document["x-tyk-api-gateway"]["middleware"]["global"]["transformRequestHeaders"];
     assert_eq!(transform["add"][0]["value"], CLAIM);
     assert_eq!(transform["remove"], json!(["X-User-ID"]));
-    plan.operations = support::every_method(&support::request(&[("X-A", CLAIM)], &[]));
+    plan.operations = plans::every_method(&plans::request(&[("X-A", CLAIM)], &[]));
     assert!(matches!(made(&plan), Err(Refusal::Token { token: "$tyk_", .. })));
 }

@@ -16,16 +16,12 @@ mod protected;
 mod protocols;
 mod request;
 mod scenario;
-// For its builders of objects.
-#[allow(dead_code, clippy::duplicate_mod)]
-#[path = "../tyk_extensions/site.rs"]
-mod site;
 mod slips;
 mod stage;
 mod tally;
 mod translation;
 
-use crate::tyk_gateway::wire;
+use crate::{tyk_extensions::site, wire};
 
 /// Declares every test for one kind of gateway.
 macro_rules! tests {

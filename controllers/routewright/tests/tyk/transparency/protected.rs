@@ -18,8 +18,9 @@ use super::{
     translation::Translation,
 };
 use crate::{
+    skip,
     tyk_extensions::pages_beyond_routes::{publish_key, sign_token},
-    tyk_gateway::{Given, skip},
+    tyk_gateway::Given,
 };
 
 const POLICY: &str = "clients";

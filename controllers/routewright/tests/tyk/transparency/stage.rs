@@ -48,7 +48,7 @@ pub(super) enum Mode {
 pub(super) fn run(part: &str, is_real: bool, modes: &[Mode], play: fn(&Stage, &mut Tally)) {
     let given = match is_real.then(tyk_gateway::Given::to_start).transpose() {
         Ok(given) => given,
-        Err(why) => return tyk_gateway::skip::report(&why),
+        Err(why) => return crate::skip::report(&why),
     };
     let mut silent = 0;
     for &mode in modes {

@@ -548,7 +548,7 @@ fn cleanup_takes_policies_and_keys_out_of_tyk_and_frees_their_objects() {
         let folder = crate::process::Folder::new();
         let kubeconfig = folder.kubeconfig(&format!("http://{address}"));
         let run = |words: &[&str]| {
-            let output = crate::process::program(Some(&kubeconfig), words)
+            let output = crate::process::command(env!("CARGO_BIN_EXE_routewright"), Some(&kubeconfig), words)
                 .output()
                 .unwrap();
             (

@@ -38,7 +38,7 @@ mod scopes;
 mod sessions;
 mod sharing;
 mod shipped_settings;
-mod site;
+pub(crate) mod site;
 mod succession;
 
-use crate::tyk_gateway::wire;
+use crate::wire;

@@ -1,12 +1,9 @@
 //! No order of creating, renaming and deleting its objects opens a protected route. The scenario `tyk_protected` plays the same
 //! orders on two Pods.
 
-#[path = "../../../../../e2e/tests/tyk_protected/orders.rs"]
-mod moves;
-
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use moves::{Expectation, Move, Setting};
+use routewright_fixtures::orders::{Expectation, Move, Setting};
 use serde_json::{Value, json};
 
 use super::{

@@ -222,7 +222,7 @@ pub(crate) fn on_each_gateway(extensions: &str, story: impl Fn(&mut Site)) {
 
 /// Runs a story that the stand-in cannot play. The test is skipped without a Tyk Gateway.
 pub(crate) fn on_a_real_gateway(extensions: &str, story: impl Fn(&mut Site)) {
-    let real = tyk_gateway::Given::to_start().inspect_err(|why| tyk_gateway::skip::report(why));
+    let real = tyk_gateway::Given::to_start().inspect_err(|why| crate::skip::report(why));
     on_gateways(real.ok().map(Given::Tyk), extensions, story);
 }
 

@@ -146,7 +146,7 @@ async fn a_document_of_another_owner_is_never_touched_whatever_the_annotation_sa
         route: Key::new("shop", "r"),
         uid: "u".into(),
     };
-    let by_hand = |id: &str| crate::tyk_sync::stage::document(id, id, "/", "http://stranger");
+    let by_hand = |id: &str| crate::stage::document(id, id, "/", "http://stranger");
     let document = |id: &str, owner: &Owner| {
         let api = OasApi {
             id: id.to_owned(),

@@ -31,7 +31,7 @@ use serde_json::Value;
 use super::tyks::Where;
 use crate::{
     places::{CREDENTIAL, Kind, Place},
-    tyk_sync::stage::deliver,
+    stage::deliver,
 };
 
 /// Where a process dies among its calls to Tyk.

@@ -13,7 +13,7 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::bench::{OPERATOR, ids, installed, paths, route};
-use crate::{places::Kind, support, tyk_sync::stage::deliver};
+use crate::{places::Kind, stage::deliver, support};
 
 #[tokio::test(start_paused = true)]
 async fn a_pod_that_hangs_does_not_keep_a_second_change_from_the_other() {

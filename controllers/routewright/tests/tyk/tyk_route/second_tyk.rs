@@ -8,8 +8,8 @@ use super::{
 };
 use crate::{
     places::{Kind, Place},
-    tyk_gateway::wire::{self, Echo},
     tyk_objects::{gateway, service},
+    wire::{self, Echo},
 };
 
 /// Creates a backend with this name, and a route to it for a.example.com on one Gateway.

@@ -17,8 +17,8 @@ use tokio::time::sleep;
 use super::bench::{OPERATOR, installed, route_named};
 use crate::{
     places::{Kind, Place},
+    stage::deliver,
     support,
-    tyk_sync::stage::deliver,
 };
 
 const ROUTES: usize = 250;

@@ -9,7 +9,7 @@ use super::{
     bench::*,
     tyks::{Where, everywhere},
 };
-use crate::tyk_sync::stage::document;
+use crate::stage::document;
 
 everywhere!(
     what_cannot_be_deleted_is_an_event_and_does_not_touch_status,

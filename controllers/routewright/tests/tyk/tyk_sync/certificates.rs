@@ -166,7 +166,7 @@ fn again(stage: &Stage, pair: &Pair) -> Job {
 async fn one_that_is_lost_is_noticed_and_uploaded_though_the_route_trusts_it() {
     let settings = routewright_tyk::sync::SyncSettings {
         check_every: std::time::Duration::from_millis(100),
-        ..crate::tyk_sync::stage::settings()
+        ..crate::stage::settings()
     };
     for mode in BOTH {
         let stage = Stage::with(mode, settings.clone()).await;
@@ -286,7 +286,7 @@ async fn another_chain_behind_the_same_leaf_takes_the_first_ones_place() {
             ..pair
         };
         let mut both = secured(&stage, &beside);
-        both.owner = crate::tyk_sync::stage::owner("b");
+        both.owner = crate::stage::owner("b");
         both.apis = vec![std::sync::Arc::new(api(2, "/b").into())];
         stage.clean(both.clone()).await;
         stage.clean(secured(&stage, &other)).await;

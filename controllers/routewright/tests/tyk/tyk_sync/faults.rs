@@ -276,7 +276,7 @@ async fn a_dashboard_that_wants_unique_paths_says_what_to_set() {
     let stage = Stage::process(
         std::sync::Arc::new(tyk),
         Mode::Dashboard,
-        crate::tyk_sync::stage::settings(),
+        crate::stage::settings(),
     );
     stage.clean(job("a", vec![api(1, "/")])).await;
     // another hostname, which a gateway tells apart

@@ -18,5 +18,6 @@ mod panics;
 mod patience;
 mod real;
 mod replicas;
-pub(crate) mod stage;
 mod takeover;
+
+use crate::stage;

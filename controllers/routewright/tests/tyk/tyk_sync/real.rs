@@ -25,7 +25,7 @@ async fn served(client: &Arc<dyn TykClient>, n: u32) -> Option<String> {
 #[tokio::test]
 #[ignore = "needs a Tyk Gateway"]
 async fn a_life_in_a_real_gateway() {
-    let Ok(given) = Given::from_environment().inspect_err(|why| crate::tyk_gateway::skip::report(why)) else {
+    let Ok(given) = Given::from_environment().inspect_err(|why| crate::skip::report(why)) else {
         return;
     };
     let tyk = TykGateway::start(&given, Switches::On, SECRET);

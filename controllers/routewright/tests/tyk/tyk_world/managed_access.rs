@@ -14,8 +14,9 @@ use std::{
 use serde_json::{Value, json};
 
 use super::managed::serving;
-use crate::tyk_gateway::{
-    Given, Switches, TykGateway, allowed_port, skip,
+use crate::{
+    skip,
+    tyk_gateway::{Given, Switches, TykGateway, allowed_port},
     wire::{self, Echo},
 };
 

@@ -30,7 +30,7 @@ pub(super) enum Members {
     Rows(&'static [Row]),
 }
 
-pub(super) const UNIT_PROGRAMS: [&str; 4] = ["pure", "tyk_size", "crds", SCENARIOS];
+pub(super) const UNIT_PROGRAMS: [&str; 5] = ["pure", "translate", "tyk_size", "crds", SCENARIOS];
 
 /// One process of a test program, and so one cluster.
 #[derive(Debug, PartialEq, Eq)]
@@ -148,6 +148,7 @@ pub(super) static PARTS: [SuitePart; 16] = [
         scenarios("tyk_access::"),
         scenarios("tyk_production::"),
         tests("tyk", ""),
+        tests("sync", "real::"),
         tests("gateway_contract", ""),
         scenarios("tyk_managed::"),
     ]) },

@@ -1,5 +1,5 @@
 //! The stand-in's features for tests: writing and loading, faults, crash points, changes behind one's back. That it
-//! agrees with a real gateway is shown by the suite `gateway_contract` of the crate `routewright`.
+//! agrees with a real gateway is shown by the suite `gateway_contract` of the crate `routewright-tyk`.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,

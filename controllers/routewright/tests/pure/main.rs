@@ -11,4 +11,3 @@ mod docs;
 mod fuzz;
 mod offered;
 mod translate;
-mod tyk_translate;

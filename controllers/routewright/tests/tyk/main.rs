@@ -10,7 +10,6 @@
 mod transparency;
 mod tyk_extensions;
 mod tyk_route;
-mod tyk_sync;
 mod tyk_world;
 
 use routewright_fixtures::{skip, tls};

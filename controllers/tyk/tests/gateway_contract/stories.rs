@@ -13,7 +13,10 @@ use serde_json::Value;
 
 use crate::{Backends, Case, plans::target};
 
-const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/pure/translate/stories");
+const FOLDER: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../routewright/tests/pure/translate/stories"
+);
 
 /// The objects of a folder; what does not read is another test's matter.
 fn objects(folder: &Path) -> Vec<Object> {

@@ -88,7 +88,7 @@ async fn a_life_in_a_real_gateway() {
     let fourth = Stage::before(&url, &secret, SyncSettings::default()).await;
     fourth.clean(job("d", vec![api(5, "/p")])).await;
     // a certificate without its key is replaced
-    crate::tyk_sync::certificates::bare_then_whole(&fourth, &client).await;
+    crate::certificates::bare_then_whole(&fourth, &client).await;
     // fields that the gateway omits or respells, and an unknown one of an attached definition
     let mut odd = with_timeout(api(6, "/odd"));
     let upstream = &mut odd.document["x-tyk-api-gateway"]["upstream"];

@@ -64,7 +64,7 @@ const fn scenarios(prefixes: &'static str) -> Row {
 }
 
 const WITHOUT_PODS: &str =
-    "contract::foreign contract::hostile contract::requests contract::rights contract::rows";
+    "contract::foreign contract::hostile contract::requests contract::rights contract::conditions";
 const PREBUILT_GARAGE: &[(&str, &str)] = &[("E2E_GARAGE", "2.2")];
 
 /// From cheap to dear.
@@ -203,7 +203,7 @@ mod tests {
     #[test]
     fn a_row_selects_by_the_beginning_of_a_name() {
         assert_eq!(find_parts("chart::tyk::goes"), ["install"]);
-        assert_eq!(find_parts("contract::rows::waits"), ["local", "websites"]);
+        assert_eq!(find_parts("contract::conditions::waits"), ["local", "websites"]);
         assert_eq!(find_parts("new::tyk::serves"), [""; 0]);
     }
 }

@@ -9,8 +9,8 @@
 
 mod transparency;
 mod tyk_extensions;
+mod tyk_resources;
 mod tyk_route;
-mod tyk_world;
 
 use routewright_fixtures::{skip, tls};
 use routewright_operator_fixtures::{process, real_garage, support, tyk_burst, tyk_objects};

@@ -7,7 +7,7 @@ use super::{
     operated::{Operated, SECRET, await_text, on_each_tyk},
     site::{edge, service},
 };
-use crate::{tyk_objects, tyk_world::managed::serve_workloads};
+use crate::{tyk_objects, tyk_resources::managed::serve_workloads};
 
 const REPLICAS: &str = "routewright.dev/ReplicasInSync";
 

@@ -23,7 +23,7 @@ use super::{
 use crate::{
     tyk_gateway::PORTS,
     tyk_objects::{self, route_named},
-    tyk_world::{managed::serve_workloads, protocols::install_kinds},
+    tyk_resources::{managed::serve_workloads, protocols::install_kinds},
 };
 
 const ROUTES: [&str; 4] = ["steady", "deleted", "edited", "granted"];

@@ -18,6 +18,6 @@ mod secrecy;
 mod slow_api;
 mod stale;
 mod table;
-mod trouble;
+mod triggers;
+mod tyk_errors;
 mod tyks;
-mod whole;

@@ -10,7 +10,7 @@ use rustix::process::{Resource, getrlimit, setrlimit};
 use serde::Serialize;
 
 use super::gateway::Gateway;
-use super::rows::{Row, name_host};
+use super::route_shapes::{Row, name_host};
 use crate::base::error::{Error, IoContext, Result};
 use crate::base::wait::PATIENCE;
 use crate::base::{net, sh};

@@ -2,7 +2,7 @@
 
 mod gateway;
 mod load;
-mod rows;
+mod route_shapes;
 mod tokens;
 
 use std::collections::BTreeMap;
@@ -13,7 +13,7 @@ use serde_json::json;
 
 use self::gateway::Gateway;
 use self::load::{Backend, Sample};
-use self::rows::{Row, Setup};
+use self::route_shapes::{Row, Setup};
 use self::tokens::{Issuer, POLICY};
 use crate::base::env::read_variable;
 use crate::base::error::{Error, Result};
@@ -74,7 +74,7 @@ pub(super) fn run(counts: &[usize]) -> Result<PathBuf> {
             let unchanged = if setup.measures_setting() {
                 Setup::Managed.translate(&operator, routes, backend.port, &issuer)?
             } else {
-                rows::write_by_hand(routes, backend.port, tokens)
+                route_shapes::write_by_hand(routes, backend.port, tokens)
             };
             let baseline = start("tyk-baseline", &unchanged, &BTreeMap::new())?;
             let documents = setup.translate(&operator, routes, backend.port, &issuer)?;

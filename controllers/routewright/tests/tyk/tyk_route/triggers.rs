@@ -489,7 +489,7 @@ async fn a_tyk_that_hangs_does_not_keep_a_second_change_from_the_other() {
 #[tokio::test(start_paused = true)]
 async fn a_policy_is_accepted_once_tyk_sends_no_more_plain_text() {
     let mut whole = Whole::begin([route(&["/a"])]).await;
-    crate::tyk_world::protocols::install_kinds(&whole.server);
+    crate::tyk_resources::protocols::install_kinds(&whole.server);
     whole.settings.extensions = "all,backend-tls".parse().unwrap();
     whole.restart().await;
     let route = whole.server.get("HTTPRoute", "shop", "r").unwrap();

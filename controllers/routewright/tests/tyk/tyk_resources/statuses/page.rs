@@ -67,10 +67,10 @@ pub(super) fn of_rows() -> BTreeSet<Reason> {
         switched_off_rows(),
     ];
     // These need a Tyk, and are shown in `connected`.
-    let mistakes = crate::tyk_world::connected::MISTAKES.map(|(_, _, said, _)| said);
+    let mistakes = crate::tyk_resources::connected::MISTAKES.map(|(_, _, said, _)| said);
     let probed = mistakes
         .into_iter()
-        .chain([crate::tyk_world::connected::CONNECTED]);
+        .chain([crate::tyk_resources::connected::CONNECTED]);
     rows.iter()
         .flatten()
         .flat_map(|row| row.says.iter().map(|said| reason(row.at.table(), said)))

@@ -30,7 +30,7 @@ pub(super) enum Members {
     Rows(&'static [Row]),
 }
 
-pub(super) const UNIT_PROGRAMS: [&str; 5] = ["pure", "translate", "tyk_size", "crds", SCENARIOS];
+pub(super) const UNIT_PROGRAMS: [&str; 6] = ["pure", "translate", "decisions", "tyk_size", "crds", SCENARIOS];
 
 /// One process of a test program, and so one cluster.
 #[derive(Debug, PartialEq, Eq)]

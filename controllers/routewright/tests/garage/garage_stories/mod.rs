@@ -15,7 +15,6 @@ mod keys;
 mod nodes;
 mod pause;
 mod rivals;
-mod rows;
 mod rules;
 mod sight;
 mod sites;

@@ -9,6 +9,7 @@ use std::{
 use async_trait::async_trait;
 use fake_apiserver::{ApiServer, Crash, Matcher};
 use routewright::app::Options;
+pub(crate) use routewright_fixtures::garage_objects::{blog, blog_with, handle};
 use routewright_garage::{
     admin::{
         AdminError, AdminErrorClass, BucketId, BucketInfo, BucketUpdate, Call, ClusterHealth, Endpoint,
@@ -320,44 +321,11 @@ pub(crate) fn token(token: &str) -> Value {
     })
 }
 
-/// The handle `web/garage`, without status.
-pub(crate) fn handle() -> Value {
-    json!({
-        "apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster",
-        "metadata": {"namespace": "web", "name": "garage"},
-        "spec": {
-            "connectTo": {
-                "adminApiEndpoint": "http://garage.example.com:3903",
-                "adminTokenSecretRef": {"name": "garage-admin"},
-            },
-            "webApi": {"rootDomain": ".site.test"},
-        },
-    })
-}
-
 /// The cluster `web/garage` with a tier, Running, and its token.
 pub(crate) fn tiers() -> Value {
     let mut cluster = crate::support::cluster();
     cluster["spec"]["admin"] = json!({"adminTokenSecretRef": {"name": "garage-admin"}});
     cluster
-}
-
-/// The bucket `web/blog` with a website, without status.
-pub(crate) fn blog() -> Value {
-    json!({
-        "apiVersion": "garage.rajsingh.info/v1beta1", "kind": "GarageBucket",
-        "metadata": {"namespace": "web", "name": "blog"},
-        "spec": {"clusterRef": {"name": "garage"}, "website": {"enabled": true}},
-    })
-}
-
-/// The blog with a further spec.
-pub(crate) fn blog_with(spec: Value) -> Value {
-    let mut bucket = blog();
-    for (field, value) in spec.as_object().unwrap() {
-        bucket["spec"][field] = value.clone();
-    }
-    bucket
 }
 
 /// The condition Ready of an object as `status/reason: message`.

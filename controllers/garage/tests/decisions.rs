@@ -1,4 +1,10 @@
 //! The decisions before a call to Garage and the reports after it, row by row; plain values only.
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::panic,
+    clippy::indexing_slicing
+)]
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -7,6 +13,7 @@ use reconcile_kit::{
     status::condition::ConditionStatus,
 };
 use routewright_crds::GarageCluster;
+use routewright_fixtures::garage_objects::{self, blog_with, handle};
 use routewright_garage::facts::Bucket;
 use routewright_garage::{
     admin::BucketId,
@@ -22,8 +29,6 @@ use routewright_garage::{
     facts::{Facts, FoundCluster, Grant, NotReady, Unseen, guards::Guards},
 };
 use serde_json::{Value, from_value, json};
-
-use super::world::{blog_with, handle};
 
 const ID: &str = "00112233445566778899aabbccddeeff00112233445566778899aabbccddeeff";
 
@@ -695,7 +700,7 @@ fn a_probed_handle_says_its_phase_and_nothing_else_is_said_of_others() {
         })
     };
     let handle = typed(handle());
-    let controller = ClusterController(Arc::new(World::with(crate::support::cluster())));
+    let controller = ClusterController(Arc::new(World::with(garage_objects::cluster())));
     let report_on = |probed| {
         controller.report(
             &handle,
@@ -722,7 +727,7 @@ fn a_probed_handle_says_its_phase_and_nothing_else_is_said_of_others() {
     let error = ReconcileError::new(ErrorClass::Transient, "why");
     let report = controller.report(&handle, reconcile_kit::End::Failed(&error));
     assert!(report.untouched && report.notes.len() == 1, "{report:?}");
-    let tiers = typed(crate::support::cluster());
+    let tiers = typed(garage_objects::cluster());
     assert_eq!(
         controller.report(&tiers, reconcile_kit::End::Failed(&error)),
         Report::untouched(Outcome::Done)
@@ -747,7 +752,7 @@ fn the_admin_api_is_where_the_spec_says_or_behind_the_clusters_service() {
         }
     );
     let own = |admin: Value| {
-        let mut cluster = crate::support::cluster();
+        let mut cluster = garage_objects::cluster();
         cluster["spec"]["admin"] = admin;
         admin_spec(&typed(cluster), "k8s.test")
     };

@@ -186,6 +186,14 @@ pub async fn delete(
     }
 }
 
+/// One whole object.
+pub(crate) async fn get(client: &Client, target: Target<'_>) -> Result<Value, kube::Error> {
+    let request = target
+        .request()
+        .get(target.name, &kube::api::GetParams::default());
+    send(client, request.map_err(BuildRequest)?, "get").await
+}
+
 /// Metadata of one object; `None` if it does not exist. An unserved kind is an error.
 pub async fn metadata(client: &Client, target: Target<'_>) -> Result<Option<ObjectMeta>, kube::Error> {
     let request = target

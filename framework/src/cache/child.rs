@@ -15,6 +15,9 @@ use serde::{
 };
 use serde_json::{Map, Value};
 
+/// Ends the key of the annotation on a fenced child.
+pub(crate) const FENCE: &str = "/fenced-by";
+
 /// Labels or annotations, sorted by key. A `BTreeMap` takes 640 bytes for its first entry; this list takes 32 for each.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeyValues(Box<[(Box<str>, Box<str>)]>);
@@ -164,13 +167,19 @@ impl Child {
         serde_json::from_value(object.into())
     }
 
-    /// The ownerReference with `controller: true`.
+    /// The ownerReference with `controller: true`, or else that of the owner which has [fenced](crate::Desired::fenced) the child.
     pub fn controller(&self) -> Option<&OwnerReference> {
-        self.metadata
-            .owner_references
-            .as_deref()?
-            .iter()
-            .find(|o| o.controller == Some(true))
+        let owners = self.metadata.owner_references.as_deref()?;
+        owners.iter().find(|o| o.controller == Some(true)).or_else(|| {
+            let uid = self.fenced_by()?;
+            owners.iter().find(|o| o.uid == uid)
+        })
+    }
+
+    /// The uid of the owner that has [fenced](crate::Desired::fenced) the child.
+    pub fn fenced_by(&self) -> Option<&str> {
+        let mut all = self.annotations.iter();
+        all.find(|(key, _)| key.ends_with(FENCE)).map(|(_, uid)| uid)
     }
 
     /// `metadata.uid`, empty if absent.

@@ -99,7 +99,10 @@ fn hash_metadata<'a>(
     hasher.text("namespace").text(&desired.namespace);
     hasher.text("ownerReferences").raw("[{");
     hasher.text("apiVersion").text(&owner.api_version);
-    hasher.text("controller").raw("true;");
+    let is_fenced = desired.is_fenced_by(&owner.uid);
+    hasher
+        .text("controller")
+        .raw(if is_fenced { "false;" } else { "true;" });
     hasher.text("kind").text(&owner.kind);
     hasher.text("name").text(&owner.name);
     hasher.text("uid").text(&owner.uid).raw("}]}")
@@ -137,7 +140,11 @@ impl Intent {
         let hash = hex(&hash_desired(desired, stamp));
         annotations.insert(format!("{}/{HASH}", stamp.prefix), hash);
         metadata.insert("annotations".into(), json!(annotations));
-        metadata.insert("ownerReferences".into(), json!([stamp.owner]));
+        let owner = OwnerReference {
+            controller: Some(!desired.is_fenced_by(&stamp.owner.uid)),
+            ..stamp.owner.clone()
+        };
+        metadata.insert("ownerReferences".into(), json!([owner]));
         let mut body = desired.body.as_object().cloned().unwrap_or_default();
         body.insert("apiVersion".into(), desired.kind.api_version().into());
         body.insert("kind".into(), desired.kind.kind.into());

@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::state::{ChildState, SettledChild};
-use crate::cache::Child;
+use crate::cache::{Child, child::FENCE};
 use crate::error::{ErrorClass, ReconcileError};
 use crate::kind::ApiKind;
 
@@ -170,7 +170,29 @@ impl Desired {
             options: ApplyOptions::default(),
         }
     }
+
+    /// Keeps builds without this method from changing the child, so that a rollback cannot drop a field that protects it.
+    /// `prefix` is the operator's domain.
+    ///
+    /// The ownerReference then says `controller: false`, and such a build takes the child for a foreign object. The garbage
+    /// collector still deletes it with its owner.
+    #[must_use]
+    pub fn fenced(mut self, prefix: &str, owner_uid: &str) -> Self {
+        self.annotations
+            .insert([prefix, FENCE].concat(), owner_uid.to_owned());
+        // The consent to an earlier adoption would hand the child over again.
+        self.annotations.insert(format!("{prefix}/adopt"), String::new());
+        self
+    }
+
+    pub(super) fn is_fenced_by(&self, owner_uid: &str) -> bool {
+        let mut all = self.annotations.iter();
+        all.any(|(key, uid)| key.ends_with(FENCE) && uid == owner_uid)
+    }
 }
+
+/// Judges the whole live object before it is adopted. The error says what the adoption would lose, and the remedy.
+pub type AdoptionCheck = fn(desired: &Desired, live: &Child) -> Result<(), String>;
 
 /// Removes the tolerated differences from a live object before the comparison.
 pub type Tolerate = fn(live: &mut Value, desired: &Value);

@@ -128,6 +128,9 @@ impl WantedChild<'_> {
             Decision::Update { live, outside_edit } => match self.check_contest(&live, outside_edit).await {
                 Some(contested) => contested,
                 None => {
+                    if let Some(refused) = self.refuse_adoption(&live).await {
+                        return refused;
+                    }
                     let intent = self.build_intent().keeping(self.desired, &live);
                     let answer = self
                         .applier
@@ -156,6 +159,16 @@ impl WantedChild<'_> {
         let retry = self.applier.memory.find_contest_pause(self.key)?;
         let manager = self.applier.find_opponent(self.key).await;
         Some((ChildState::Contested { manager, retry }, Some(Arc::clone(live))))
+    }
+
+    /// Returns the failure if the object is handed over, and the controller's check refuses it.
+    async fn refuse_adoption(&self, live: &Child) -> Option<ChildResult> {
+        if ownership(live, self.stamp) != Ownership::Adoptable {
+            return None;
+        }
+        let target = target(self.key);
+        let answer = self.applier.writer.check_adoption(target, self.desired).await;
+        Some((to_failure(answer.err()?, target), None))
     }
 
     /// Returns the watched object that has the child's name, if it is foreign or terminating.
@@ -206,6 +219,9 @@ impl WantedChild<'_> {
                 (fail_as_behind(self.key), Some(Arc::new(live)))
             }
             _ => {
+                if let Some(refused) = self.refuse_adoption(&live).await {
+                    return refused;
+                }
                 // After our apply, no field tells that another manager wrote it for our owner.
                 let taken = if is_applied_by(&live.metadata, &self.applier.manager) {
                     Ok(live.version().to_owned())

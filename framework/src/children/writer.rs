@@ -6,7 +6,10 @@ use async_trait::async_trait;
 use kube::{Client, core::ObjectMeta};
 use serde_json::{Value, json};
 
-use super::intent::Intent;
+use super::{
+    intent::Intent,
+    plan::{AdoptionCheck, Desired},
+};
 use crate::api::{self, PatchBody, Target};
 use crate::cache::Child;
 use crate::error::{ErrorClass, ReconcileError};
@@ -49,6 +52,10 @@ pub trait ChildWriter: Send + Sync + 'static {
     async fn metadata(&self, target: Target<'_>) -> Result<Option<ObjectMeta>, WriteError>;
     /// Metadata of the owner as the API server has it now; `None` if it is gone. Asked with the right to list its kind.
     async fn owner(&self, target: Target<'_>) -> Result<Option<ObjectMeta>, WriteError>;
+    /// Fails if the object that is handed over must not become `desired` yet.
+    async fn check_adoption(&self, _target: Target<'_>, _desired: &Desired) -> Result<(), WriteError> {
+        Ok(())
+    }
 }
 
 /// [`ChildWriter`] by a kube client.
@@ -56,6 +63,7 @@ pub trait ChildWriter: Send + Sync + 'static {
 pub struct KubeChildWriter {
     client: Client,
     manager: Arc<str>,
+    adoption_check: Option<AdoptionCheck>,
 }
 
 impl KubeChildWriter {
@@ -64,16 +72,32 @@ impl KubeChildWriter {
         Self {
             client,
             manager: manager.into(),
+            adoption_check: None,
+        }
+    }
+
+    pub(crate) fn checking_adoptions(self, adoption_check: Option<AdoptionCheck>) -> Self {
+        Self {
+            adoption_check,
+            ..self
         }
     }
 
     async fn send(&self, doing: &str, target: Target<'_>, body: PatchBody<'_>) -> Result<Child, WriteError> {
         let answer = api::patch(&self.client, target, None, &self.manager, body).await;
-        Child::from_value(answer.map_err(|error| classify_failure(doing, target, &error))?).map_err(|error| {
-            let text = format!("{doing} {target}: the answer cannot be decoded: {error}");
-            WriteError::Failed(ReconcileError::new(ErrorClass::Transient, text))
-        })
+        decode_answer(doing, target, answer)
     }
+}
+
+fn decode_answer(
+    doing: &str,
+    target: Target<'_>,
+    answer: Result<Value, kube::Error>,
+) -> Result<Child, WriteError> {
+    Child::from_value(answer.map_err(|error| classify_failure(doing, target, &error))?).map_err(|error| {
+        let text = format!("{doing} {target}: the answer cannot be decoded: {error}");
+        WriteError::Failed(ReconcileError::new(ErrorClass::Transient, text))
+    })
 }
 
 fn classify_failure(doing: &str, target: Target<'_>, error: &kube::Error) -> WriteError {
@@ -142,6 +166,17 @@ impl ChildWriter for KubeChildWriter {
         api::listed(&self.client, target)
             .await
             .map_err(|error| classify_failure("list", target, &error))
+    }
+
+    async fn check_adoption(&self, target: Target<'_>, desired: &Desired) -> Result<(), WriteError> {
+        let Some(check) = self.adoption_check else {
+            return Ok(());
+        };
+        let live = decode_answer("get", target, api::get(&self.client, target).await)?;
+        check(desired, &live).map_err(|why| {
+            let text = format!("{target} is not adopted yet: {why}");
+            WriteError::Failed(ReconcileError::new(ErrorClass::Invalid, text))
+        })
     }
 }
 

@@ -14,9 +14,10 @@ use super::{
     registration::{BuildStack, Dependency, Registration},
 };
 use crate::cache::{Cached, Change, Child, Handle, Listener};
+use crate::children::plan::AdoptionCheck;
 use crate::controller::{Controller, Effects};
 use crate::kind::ApiKind;
-use crate::run::workqueue::{WorkQueue, map, on_change_of_child};
+use crate::run::workqueue::{WorkQueue, map, on_change_of_owned};
 use crate::stack::Timeouts;
 use crate::status::StatusContract;
 
@@ -77,7 +78,7 @@ impl<C: Controller<Object: Resource<Scope = NamespaceResourceScope>>, E> Control
         let (cache, own) = (self.operator.context.children(kind), &mut self.registration);
         own.children.push((kind, cache.clone()));
         own.dependencies.push(Dependency::new(kind, &cache));
-        let (remember, enqueue) = (own.memory.follow(kind), on_change_of_child(&own.queue));
+        let (remember, enqueue) = (own.memory.follow(kind), on_change_of_owned(&own.queue));
         let listener: Listener<Child> = Box::new(move |change| {
             // The memory comes first: the triggered reconcile reads it.
             remember(change);
@@ -229,6 +230,12 @@ impl<C: Controller, E> ControllerBuilder<C, E> {
     /// another operator may own on some objects only.
     pub fn force_status_if(mut self, is_forced: fn(&ObjectMeta) -> bool) -> Self {
         self.registration.is_forced = is_forced;
+        self
+    }
+
+    /// Adopts an object only if `check` agrees. Each attempt then costs one read of the whole object.
+    pub fn adopt_if(mut self, check: AdoptionCheck) -> Self {
+        self.registration.adoption_check = Some(check);
         self
     }
 

@@ -18,7 +18,7 @@ use super::{
 use crate::cache::{ApiState, Cached, Change, Child, Handle, SourceStatus, WatchGuard};
 use crate::children::blocker::Blockers;
 use crate::children::caches::ChildCaches;
-use crate::children::{Applier, WriteMemory};
+use crate::children::{Applier, KubeChildWriter, WriteMemory, plan::AdoptionCheck};
 use crate::concurrency_limit::ConcurrencyLimit;
 use crate::controller::Controller;
 use crate::kind::ApiKind;
@@ -93,6 +93,7 @@ pub(super) struct Registration<C: Controller> {
     pub timeouts: Timeouts,
     pub status_interval: Option<Duration>,
     pub is_forced: fn(&ObjectMeta) -> bool,
+    pub adoption_check: Option<AdoptionCheck>,
 }
 
 impl<C: Controller> Registration<C> {
@@ -116,6 +117,7 @@ impl<C: Controller> Registration<C> {
             timeouts: Timeouts::default(),
             status_interval: None,
             is_forced: |_| false,
+            adoption_check: None,
         }
     }
 
@@ -249,7 +251,9 @@ impl<C: Controller> Registration<C> {
         let enqueue = Arc::new(move |namespace: &str, owner: &str| queue.push_name(Some(namespace), owner));
         let caches = Arc::new(ChildCaches::new(self.children.clone()));
         let client = context.client.clone();
+        let writer = KubeChildWriter::new(client.clone(), &manager).checking_adoptions(self.adoption_check);
         let applier = Applier {
+            writer: Arc::new(writer),
             memory: self.memory.clone(),
             blockers: Some(Blockers::new(context.watch_client.clone(), enqueue)),
             ..Applier::new(client, &manager, &settings.domain, caches, &context.metrics)

@@ -273,6 +273,17 @@ where
     })
 }
 
+/// Like [`on_change_of_child`], and also for the owner of a fenced child.
+pub(crate) fn on_change_of_owned<K>(triggers: &WorkQueue<K>) -> Listener<crate::cache::Child>
+where
+    K: Resource<DynamicType = (), Scope: 'static> + Send + Sync + 'static,
+{
+    map(triggers, |child: &crate::cache::Child| {
+        let owner = child.controller().filter(|owner| is_a::<K>(owner));
+        Vec::from_iter(owner.and_then(|owner| refer_to(owner, &child.metadata)))
+    })
+}
+
 /// The controller owner, if it is a `K` of any version.
 pub fn owner_of<K>(child: &ObjectMeta) -> Option<ObjectRef<K>>
 where
@@ -283,6 +294,13 @@ where
         .as_deref()?
         .iter()
         .find(|o| o.controller == Some(true) && is_a::<K>(o))?;
+    refer_to(owner, child)
+}
+
+fn refer_to<K>(owner: &OwnerReference, child: &ObjectMeta) -> Option<ObjectRef<K>>
+where
+    K: Resource<DynamicType = (), Scope: 'static>,
+{
     let reference = ObjectRef::new(&owner.name);
     if TypeId::of::<K::Scope>() == TypeId::of::<ClusterResourceScope>() {
         Some(reference)

@@ -14,8 +14,10 @@ use crate::common::{ClusterReference, Open, Quantity, conditions};
 use crate::parent::ParentReferenceSchema;
 use crate::rules::{BucketCors, BucketLifecycle, LifecycleRuleStatus};
 use crate::site::{
-    ExposureAdditions, ExposureStatusAdditions, GatewayAdditions, WebsiteAdditions, add_fields,
+    ExposureAdditions, ExposureStatusAdditions, GatewayAdditions, StatusAdditions, WebsiteAdditions,
+    add_fields,
 };
+use crate::site_filter::FilterAdditions;
 
 /// Desired state of a GarageBucket.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, CustomResource, KubeSchema)]
@@ -286,7 +288,7 @@ pub struct IngressExposure {
 /// Settings of the generated HTTPRoute.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[schemars(transform = add_fields::<GatewayAdditions>)]
+#[schemars(transform = add_fields::<GatewayAdditions>, transform = add_fields::<FilterAdditions>)]
 pub struct GatewayExposure {
     /// Gateways that the route attaches to.
     #[schemars(length(min = 1, max = 32), extend("x-kubernetes-list-type" = "atomic"))]
@@ -307,6 +309,7 @@ impl Eq for GatewayExposure {}
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-preserve-unknown-fields" = true))]
+#[schemars(transform = add_fields::<StatusAdditions>)]
 pub struct GarageBucketStatus {
     /// ID of the bucket in Garage. Exposure starts when it is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]

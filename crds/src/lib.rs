@@ -33,6 +33,7 @@ mod parent;
 pub mod reference;
 pub mod rules;
 pub mod site;
+pub mod site_filter;
 pub mod tyk;
 pub mod tyk_access;
 

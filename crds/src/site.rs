@@ -1,7 +1,9 @@
-//! The fields of a `GarageBucket` for redirects, a fallback page and the public URL. Only their shape lives here.
+//! The fields of a `GarageBucket` for redirects, filters, a fallback page and the public URL. Only their shape lives here.
 //!
 //! The structs of [`bucket`](crate::bucket) cannot gain a field, because that would break the programs that build one. Each
 //! `…Additions` therefore adds its fields to the schema of one of them, and is read from the same JSON object.
+
+use std::collections::BTreeMap;
 
 use gateway_api::httproutes::HttpRouteParentRefs as ParentReference;
 use schemars::{JsonSchema, Schema, generate::SchemaSettings};
@@ -81,7 +83,7 @@ pub struct RoutingRedirect {
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct ExposureAdditions {
-    /// Hostnames that answer 301 with the same path and query on the first of hostnames. Needs gateway.
+    /// Hostnames that redirect to the same path and query on the first of hostnames. Needs gateway.
     #[schemars(
         length(max = 16),
         inner(length(max = 253), pattern(r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$")),
@@ -92,6 +94,10 @@ pub struct ExposureAdditions {
     /// tlsSecretName, httpsRedirect, or a parent on port 443 or with `https` in its sectionName, and otherwise `http`.
     #[schemars(extend("enum" = ["http", "https"]))]
     pub scheme: Option<String>,
+    /// The status of the redirects of redirectHostnames and gateway.httpsRedirect; 301 when left out. Browsers remember a 301
+    /// or 308 without a time limit, so use 302 while the hostnames may still change.
+    #[schemars(extend("enum" = [301, 302, 303, 307, 308]))]
+    pub redirect_status_code: Option<i32>,
 }
 
 /// The additions to `spec.websiteExposure.gateway`.
@@ -99,7 +105,7 @@ pub struct ExposureAdditions {
 #[serde(rename_all = "camelCase")]
 #[non_exhaustive]
 pub struct GatewayAdditions {
-    /// Answers plain HTTP with 301 and the same URL in HTTPS. parentRefs must then name only HTTPS listeners.
+    /// Redirects plain HTTP to the same URL in HTTPS. parentRefs must then name only HTTPS listeners.
     pub https_redirect: Option<HttpsRedirect>,
 }
 
@@ -115,6 +121,16 @@ pub struct HttpsRedirect {
     /// The port on which visitors reach HTTPS; 443 when left out.
     #[schemars(range(min = 1, max = 65535))]
     pub port: Option<i32>,
+}
+
+/// The additions to `status`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct StatusAdditions {
+    /// A copy of the annotations in which Routewright records aliases, rules and kept settings. It restores them after
+    /// `kubectl replace`. Absent if globalAlias says everything.
+    #[schemars(extend("x-kubernetes-map-type" = "atomic"))]
+    pub records: Option<BTreeMap<String, String>>,
 }
 
 /// The additions to `status.websiteExposure`.

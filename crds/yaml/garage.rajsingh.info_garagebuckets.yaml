@@ -410,10 +410,151 @@ spec:
                           type: string
                         description: Annotations for the HTTPRoute. Those of the operator win.
                         type: object
+                      filters:
+                        description: >-
+                          Filters for every request to the website, as in an HTTPRoute. To remove the
+                          last ExtensionRef, keep the field, at least as an empty list.
+                        items:
+                          description: One filter. It has exactly the field that its type names.
+                          properties:
+                            cors:
+                              description: Lets pages of other origins read the website.
+                              properties:
+                                allowCredentials:
+                                  description: Whether a request may carry cookies or other credentials.
+                                  type: boolean
+                                allowHeaders:
+                                  description: The headers that a request may have.
+                                  items:
+                                    maxLength: 256
+                                    type: string
+                                  maxItems: 64
+                                  type: array
+                                allowMethods:
+                                  description: The methods that a request may have.
+                                  items:
+                                    maxLength: 16
+                                    type: string
+                                  maxItems: 9
+                                  type: array
+                                allowOrigins:
+                                  description: The origins that may read, such as `https://app.example.com`, or `*`.
+                                  items:
+                                    maxLength: 253
+                                    type: string
+                                  maxItems: 64
+                                  type: array
+                                exposeHeaders:
+                                  description: The headers of a response that a script may read.
+                                  items:
+                                    maxLength: 256
+                                    type: string
+                                  maxItems: 64
+                                  type: array
+                                maxAge:
+                                  description: >-
+                                    The seconds for which a browser keeps the answer to a preflight request; 5 when
+                                    left out.
+                                  format: int32
+                                  minimum: 1
+                                  type: integer
+                              type: object
+                            extensionRef:
+                              description: >-
+                                A filter of the Gateway's controller in the bucket's namespace, such as an
+                                AuthenticationFilter.
+                              properties:
+                                group:
+                                  description: Its API group, such as `routewright.dev`.
+                                  maxLength: 253
+                                  type: string
+                                kind:
+                                  description: Its kind, such as AuthenticationFilter.
+                                  maxLength: 63
+                                  minLength: 1
+                                  type: string
+                                name:
+                                  description: Its name.
+                                  maxLength: 253
+                                  minLength: 1
+                                  type: string
+                              required:
+                              - group
+                              - kind
+                              - name
+                              type: object
+                            responseHeaderModifier:
+                              description: Changes the headers of each response.
+                              properties:
+                                add:
+                                  description: Headers that follow those of the same name.
+                                  items:
+                                    description: One header.
+                                    properties:
+                                      name:
+                                        description: Its name, in any case.
+                                        maxLength: 256
+                                        minLength: 1
+                                        pattern: "^[-A-Za-z0-9!#$%&'*+.^_\\x60|~]+$"
+                                        type: string
+                                      value:
+                                        description: Its value.
+                                        maxLength: 4096
+                                        minLength: 1
+                                        type: string
+                                    required:
+                                    - name
+                                    - value
+                                    type: object
+                                  maxItems: 16
+                                  type: array
+                                remove:
+                                  description: The names of the headers to remove.
+                                  items:
+                                    maxLength: 256
+                                    type: string
+                                  maxItems: 16
+                                  type: array
+                                set:
+                                  description: Headers that replace those of the same name.
+                                  items:
+                                    description: One header.
+                                    properties:
+                                      name:
+                                        description: Its name, in any case.
+                                        maxLength: 256
+                                        minLength: 1
+                                        pattern: "^[-A-Za-z0-9!#$%&'*+.^_\\x60|~]+$"
+                                        type: string
+                                      value:
+                                        description: Its value.
+                                        maxLength: 4096
+                                        minLength: 1
+                                        type: string
+                                    required:
+                                    - name
+                                    - value
+                                    type: object
+                                  maxItems: 16
+                                  type: array
+                              type: object
+                            type:
+                              description: The kind of filter.
+                              enum:
+                              - ResponseHeaderModifier
+                              - CORS
+                              - ExtensionRef
+                              type: string
+                          required:
+                          - type
+                          type: object
+                        maxItems: 15
+                        type: array
+                        x-kubernetes-list-type: atomic
                       httpsRedirect:
                         description: >-
-                          Answers plain HTTP with 301 and the same URL in HTTPS. parentRefs must then
-                          name only HTTPS listeners.
+                          Redirects plain HTTP to the same URL in HTTPS. parentRefs must then name only
+                          HTTPS listeners.
                         properties:
                           parentRefs:
                             description: The listeners for plain HTTP.
@@ -560,8 +701,8 @@ spec:
                     type: object
                   redirectHostnames:
                     description: >-
-                      Hostnames that answer 301 with the same path and query on the first of
-                      hostnames. Needs gateway.
+                      Hostnames that redirect to the same path and query on the first of hostnames.
+                      Needs gateway.
                     items:
                       maxLength: 253
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
@@ -569,6 +710,19 @@ spec:
                     maxItems: 16
                     type: array
                     x-kubernetes-list-type: atomic
+                  redirectStatusCode:
+                    description: >-
+                      The status of the redirects of redirectHostnames and gateway.httpsRedirect; 301
+                      when left out. Browsers remember a 301 or 308 without a time limit, so use 302
+                      while the hostnames may still change.
+                    enum:
+                    - 301
+                    - 302
+                    - 303
+                    - 307
+                    - 308
+                    format: int32
+                    type: integer
                   scheme:
                     description: "The scheme that visitors use, for status.websiteExposure.url and the redirect of hostnames. Left out: `https` with tlsSecretName, httpsRedirect, or a parent on port 443 or with `https` in its sectionName, and otherwise `http`."
                     enum:
@@ -707,6 +861,15 @@ spec:
                     type: integer
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              records:
+                additionalProperties:
+                  type: string
+                description: >-
+                  A copy of the annotations in which Routewright records aliases, rules and kept
+                  settings. It restores them after `kubectl replace`. Absent if globalAlias says
+                  everything.
+                type: object
+                x-kubernetes-map-type: atomic
               size:
                 description: Total size of the objects, for people.
                 type: string

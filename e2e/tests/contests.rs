@@ -16,7 +16,7 @@ const CONTESTS: usize = 50;
 /// Comes before the owners' namespace, and its buckets are older, so a gateway that breaks a tie prefers them.
 const RIVALS: &str = "a-rivals";
 
-fn apply(platform: &Platform, objects: impl IntoIterator<Item = Value>) {
+pub(crate) fn apply(platform: &Platform, objects: impl IntoIterator<Item = Value>) {
     let list = json!({"apiVersion": "v1", "kind": "List", "items": Vec::from_iter(objects)});
     until("the objects", || {
         platform
@@ -26,12 +26,12 @@ fn apply(platform: &Platform, objects: impl IntoIterator<Item = Value>) {
     });
 }
 
-fn until<T>(what: &str, probe: impl FnMut() -> Result<T, String>) -> T {
+pub(crate) fn until<T>(what: &str, probe: impl FnMut() -> Result<T, String>) -> T {
     sh::wait_for(what, PATIENCE * 2, Duration::from_millis(500), probe).unwrap()
 }
 
 /// Lets both namespaces use Garage and both Gateways. Traefik reaches Garage by a cluster IP on loopback.
-fn furnish(platform: &Platform) {
+pub(crate) fn furnish(platform: &Platform) {
     let object = |api_version: &str, kind: &str, spec: Value| json!({"apiVersion": api_version, "kind": kind, "metadata": {"namespace": NAMESPACE, "name": "loopback"}, "spec": spec});
     let routes = json!({"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "namespace": RIVALS});
     let port = platform.garage.address(WEB).port();
@@ -118,7 +118,7 @@ fn await_answer(gateways: [SocketAddr; 2], number: usize, wanted: &str) {
 }
 
 /// Sets its flag when it is dropped, so that a failed assertion ends the traffic too.
-struct End<'a>(&'a AtomicBool);
+pub(crate) struct End<'a>(pub &'a AtomicBool);
 
 impl Drop for End<'_> {
     fn drop(&mut self) {

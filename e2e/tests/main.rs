@@ -29,6 +29,7 @@ mod prebuilt;
 mod real_site;
 mod restore;
 mod samples;
+mod site_changes;
 mod traffic;
 mod tyk;
 mod tyk_access;

@@ -17,7 +17,7 @@ use crate::tyk_managed::{Site, route};
 use crate::tyk_week::{build_previous, load_previous, play, publish};
 
 /// The last release.
-const RELEASED: &str = "af57f84b";
+pub(crate) const RELEASED: &str = "af57f84b";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs a cluster and a Tyk Gateway"]

@@ -91,6 +91,9 @@ guards:
   allowedHTTPRouteAnnotationPrefixes: []
   # Allowed prefixes of the label keys on an Ingress or HTTPRoute, e.g. `team.example.com/`. Anything when empty.
   allowedLabelPrefixes: []
+  # Kinds that an ExtensionRef of a website may name, e.g. `AuthenticationFilter.routewright.dev`. When empty, none if
+  # another guard is set, and otherwise any. The operator checks this, not the admission policy.
+  allowedFilterKinds: []
 
 admissionPolicy:
   # Refuse, by a ValidatingAdmissionPolicy, what the CRDs cannot see: Ingresses across namespaces, and what `guards`

@@ -585,6 +585,7 @@ fn a_bucket_that_is_done_shows_everything_that_is_ours_and_the_chosen_figures() 
     let done = |usage| {
         BucketState::Ready(Box::new(StatusProjection {
             kept: Default::default(),
+            records: Default::default(),
             bucket_id: BucketId::parse(ID).unwrap(),
             global_alias: "blog".into(),
             phase: Phase::Ready,
@@ -634,6 +635,7 @@ fn every_field_of_the_contract_is_read_back_as_it_is_written() {
         "websiteConfig": {"indexDocument": "index.html"},
         "lifecycleRules": [{"id": "old", "status": "Enabled"}],
         "quotaUsage": {"sizeBytes": 1, "objectCount": 1}, "size": "1 B", "observedGeneration": 1,
+        "records": {"routewright.dev/bucket-rules": "lifecycle"},
     });
     let shown = blog(json!({}), json!({"status": status}));
     for name in bucket::CONTRACT.fields {

@@ -1,4 +1,4 @@
-//! Adds lifecycle and CORS rules, redirects, pauses and the guard of hostnames to half of the histories with buckets. Draws from a
+//! Adds lifecycle and CORS rules, redirects, filters, pauses and the guard of hostnames to half of the histories with buckets. Draws from a
 //! sequence of its own, so that the other histories stay as they are. No step knows what its outcome should be.
 
 use std::time::Duration;
@@ -70,6 +70,11 @@ pub fn extend(mut history: History) -> History {
                 action,
             },
         );
+    }
+    for _ in 0..random.below(4) {
+        let at = steps.len() - usize::try_from(random.below(steps.len() as u64 / 2 + 1)).unwrap_or(0);
+        let (action, after) = (draw_gateway(random), draw_delay(random));
+        steps.insert(at, Step { after, action });
     }
     if is_guarded {
         for (namespace, suffix) in [("web", "web.test"), ("web", "example.com"), ("evil", "evil.test")] {
@@ -146,6 +151,31 @@ fn draw_redirect(random: &mut Random) -> Action {
         user: "user",
         target: Target::new("GarageBucket", "web", *random.pick(&["docs", "docs", "blog"])),
         patch: json!({"spec": spec}),
+    }
+}
+
+/// Changes the filters, the Gateway or the status of the redirects of `web/docs`.
+fn draw_gateway(random: &mut Random) -> Action {
+    let headers = json!({"type": "ResponseHeaderModifier", "responseHeaderModifier": {"remove": ["Server"]}});
+    let login = json!({"type": "ExtensionRef", "extensionRef": {"group": "example.org", "kind": "Login", "name": "staff"}});
+    let exposure = match random.below(5) {
+        0 => json!({"redirectStatusCode": random.pick(&[Some(302), None])}),
+        1 => json!({"gateway": {"parentRefs": [{"name": random.pick(&["public", "pubilc", "second"])}]}}),
+        _ => {
+            let lists = [
+                json!([headers]),
+                json!([login]),
+                json!([headers, login]),
+                json!([]),
+                Value::Null,
+            ];
+            json!({"gateway": {"filters": random.pick(&lists)}})
+        }
+    };
+    Action::Edit {
+        user: "user",
+        target: Target::new("GarageBucket", "web", "docs"),
+        patch: json!({"spec": {"websiteExposure": exposure}}),
     }
 }
 

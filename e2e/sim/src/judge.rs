@@ -586,7 +586,11 @@ pub const OPERATOR_NAMESPACE: &str = "routewright";
 fn child_write(write: &Write<'_>) -> Vec<String> {
     let controller = |object: &Value| -> Option<Value> {
         let owners = object["metadata"]["ownerReferences"].as_array()?;
-        owners.iter().find(|owner| owner["controller"] == true).cloned()
+        let fence = &object["metadata"]["annotations"]["routewright.dev/fenced-by"];
+        owners
+            .iter()
+            .find(|owner| owner["controller"] == true || owner["uid"] == *fence)
+            .cloned()
     };
     let mut wrong = Vec::new();
     let bucket = |owner: &Option<Value>| {

@@ -105,6 +105,7 @@ pub(super) static PARTS: [SuitePart; 16] = [
         scenarios("contract::"),
         scenarios("real_site::"),
         scenarios("contests::"),
+        scenarios("site_changes::a_switch"),
         scenarios("traffic::"),
         scenarios("exposure::"),
         scenarios("verdicts::"),
@@ -143,6 +144,7 @@ pub(super) static PARTS: [SuitePart; 16] = [
     SuitePart { name: REAL_TYK, about: "documents and requests on the Tyk Gateway in TYK_GATEWAY_BIN", members: Members::Rows(&[
         scenarios("tyk_week::"),
         scenarios("tyk_rollback::"),
+        scenarios("site_changes::a_rollback"),
         scenarios("tyk_protected::"),
         scenarios("mistakes::each").with(PREBUILT_GARAGE),
         scenarios("tyk_access::"),

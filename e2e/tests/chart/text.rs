@@ -571,9 +571,11 @@ fn settings_become_variables_and_files() {
         more(&[
             "guards.allowedHostnameSuffixes={a.org,b.net}",
             "guards.allowedHTTPRouteAnnotationPrefixes={x/}",
-            "guards.allowedLabelPrefixes={team/,y/}"
+            "guards.allowedLabelPrefixes={team/,y/}",
+            "guards.allowedFilterKinds={Middleware.traefik.io,A.b}"
         ]),
         [
+            "ALLOWED_FILTER_KINDS=Middleware.traefik.io,A.b",
             "ALLOWED_HOSTNAME_SUFFIXES=a.org,b.net",
             "ALLOWED_HTTPROUTE_ANNOTATION_PREFIXES=x/",
             "ALLOWED_LABEL_PREFIXES=team/,y/"

@@ -253,23 +253,20 @@ async fn table(s: &Scenario, kind: Kind) -> Result<()> {
     stage
         .expose("site", &other.exposure(&["site.example.test"], json!({})))
         .await?;
-    // An Ingress that stands is exposed at once; a route waits for its Gateway, which is a transition.
-    let mut switch = vec![(delete.as_str(), 1), (other_create.as_str(), 1), (status, 1)];
+    // An Ingress that stands is exposed at once. A route waits for its Gateway, which is a transition and keeps the old child.
+    let other_delete = format!("delete {} 200", other.plural());
+    let mut switch = vec![(other_create.as_str(), 1), (status, 1)];
+    let mut unset = vec![(other_delete.as_str(), 1), (status, 1), (event, 1)];
     if other == Kind::Route {
         switch.push((event, 1));
+        unset.push((&delete, 1));
+    } else {
+        switch.push((&delete, 1));
     }
     stage.costs("kind switch", &operator, mark, &switch).await?;
     let mark = stage.mark()?;
     stage.expose("site", &Value::Null).await?;
-    let other_delete = format!("delete {} 200", other.plural());
-    stage
-        .costs(
-            "unset",
-            &operator,
-            mark,
-            &[(&other_delete, 1), (status, 1), (event, 1)],
-        )
-        .await?;
+    stage.costs("unset", &operator, mark, &unset).await?;
 
     // A bucket that goes: garbage collection takes its child
     stage.bucket("brief", &kind.exposure(&[], json!({}))).await?;

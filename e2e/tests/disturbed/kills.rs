@@ -101,7 +101,9 @@ impl Life<'_> {
                     } else {
                         "NotReady"
                     };
-                    children.len() == 1
+                    // No Gateway accepts the route, so the Ingress stays beside it.
+                    let is_bridged = step == Step::Switch && kind == Kind::Route;
+                    children.len() == 1 + usize::from(is_bridged)
                         && children.contains_key(kind.name())
                         && changed
                         && current

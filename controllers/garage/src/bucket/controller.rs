@@ -4,7 +4,7 @@ use reconcile_kit::{Controller, End, Outcome, Plan, ReconcileError, Report, Requ
 
 use super::{
     BucketPlan, BucketState, DRIFT, KeyCheck, OldAliases, old_aliases::RECHECK, ownership::Rivals, plan,
-    progress::add_generation, report, report_error,
+    progress::add_generation, records::add_records, report, report_error,
 };
 use crate::facts::{Bucket, caches::Caches, remainder::note_ignored};
 
@@ -77,7 +77,7 @@ impl Controller for BucketController {
             report.outcome = Outcome::RequeueAfter(RECHECK);
         }
         note_ignored(
-            add_generation(report, bucket),
+            add_generation(add_records(report, bucket), bucket),
             bucket.additions().ignored.as_deref(),
         )
     }

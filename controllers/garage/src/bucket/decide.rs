@@ -234,6 +234,7 @@ fn next_recorded(
         phase: rules.problem.as_ref().map_or(Phase::Ready, |_| Phase::Failed),
         rules,
         kept,
+        records: known.copy_records(),
         website_enabled: info.website_access,
         website_url: website_url(info, alias, wanted.web_root.as_deref(), wanted.is_https),
         website_config: info.website_config.clone().filter(|_| info.website_access),

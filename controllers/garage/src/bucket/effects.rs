@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use kube::{Resource, ResourceExt};
 use reconcile_kit::{
     Effects, ErrorClass, Note, OwnerPatch, PerObject, ReconcileError, Request, Undone, events::EventSink,
+    owner::OwnerWrite,
 };
 use routewright_crds::GarageBucket;
 use serde_json::json;
@@ -14,7 +15,8 @@ use tokio::time::Instant;
 use super::{
     BlockReason, BucketController, BucketPlan, BucketState, Creation, DriveError, End, Known, Recorder,
     Usage, WantedBucket, Work, alias_binds::AliasBinds, doubts::Doubts, drive, ownership::Rivals,
-    pending_creates::PendingCreates, plan::is_foreign, status::usage_to_publish,
+    pending_creates::PendingCreates, plan::is_foreign, records::list_lost, restore::restore_by_alias,
+    status::usage_to_publish,
 };
 use crate::{
     admin::{AdminError, AdminErrorClass, BucketId, BucketInfo, CanonicalEndpoint, GarageAdmin},
@@ -64,7 +66,10 @@ impl BucketEffects {
         Ok(match plan {
             BucketPlan::NotOurs => Some(BucketState::Unmanaged),
             BucketPlan::Blocked(reason, message) => Some(BucketState::Blocked(*reason, message.clone())),
-            BucketPlan::Work(work) => self.drive_bucket(request, work, owner).await?,
+            BucketPlan::Work(work) => {
+                restore_records(&request.object, owner).await?;
+                self.drive_bucket(request, work, owner).await?
+            }
             BucketPlan::Release => None,
             BucketPlan::Abandon(why) => {
                 self.abandon(&request.object, why).await?;
@@ -123,7 +128,10 @@ impl BucketEffects {
             wanted,
             garage: self.rivals.find_endpoint(&target.cluster),
         };
-        super::restore::restore_by_alias(bucket, work, admin.as_ref(), &recorder, &self.rivals).await?;
+        if let Some(refusal) = restore_by_alias(bucket, work, admin.as_ref(), &recorder, &self.rivals).await?
+        {
+            return Ok(Some(BucketState::Refused(refusal)));
+        }
         let mut end = drive(admin.as_ref(), &recorder, wanted, &mut known).await;
         if let Err(DriveError::Admin(error)) = &end
             && error.class() == AdminErrorClass::Unauthorized
@@ -202,6 +210,20 @@ impl BucketEffects {
         }
         chosen
     }
+}
+
+/// Writes the lost records back in one patch, because a part of them would hide the loss of the others.
+async fn restore_records(bucket: &Bucket, owner: &OwnerPatch) -> Result<(), ReconcileError> {
+    let lost = list_lost(bucket);
+    if lost.is_empty() {
+        return Ok(());
+    }
+    let pairs = lost.into_iter().map(|(key, value)| (key.to_owned(), Some(value)));
+    let write = OwnerWrite::Metadata {
+        finalizers: None,
+        annotations: pairs.collect(),
+    };
+    owner.write(&write).await.map(drop)
 }
 
 impl Effects<BucketController> for BucketEffects {

@@ -174,7 +174,7 @@ impl WantedBucket {
                 .is_some_and(|website| website.enabled == Some(false)),
             max_size: quotas.max_size.as_ref().map(Size::of),
             max_objects: quotas.max_objects,
-            rules: WantedRules::of(bucket),
+            rules: WantedRules::of(bucket, web_root),
             web_root: web_root.map(str::to_owned),
             is_https: false,
             unsupported: Unsupported::of(spec),
@@ -234,7 +234,9 @@ pub fn parse_aliases(annotation: &str) -> Vec<String> {
 pub fn website_documents(index: Option<&str>, error: Option<&str>) -> WebsiteDocuments {
     let given = |text: Option<&str>| text.filter(|t| !t.is_empty()).map(str::to_owned);
     WebsiteDocuments {
-        index_document: given(index).unwrap_or_else(|| DEFAULT_INDEX.to_owned()),
+        // No key that Garage looks up begins with a slash.
+        index_document: given(index.map(|name| name.trim_start_matches('/')))
+            .unwrap_or_else(|| DEFAULT_INDEX.to_owned()),
         error_document: given(error.filter(|name| !is_fatal_document(name))),
         routing_rules: None,
     }

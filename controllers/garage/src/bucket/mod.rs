@@ -24,6 +24,7 @@ pub(crate) mod ownership;
 mod pending_creates;
 mod plan;
 pub(crate) mod progress;
+mod records;
 mod report;
 mod restore;
 mod routing;

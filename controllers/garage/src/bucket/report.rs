@@ -14,7 +14,10 @@ use super::{
     rules::RuleProblem,
 };
 use crate::{
-    facts::reference::{name_of, non_empty},
+    facts::{
+        bucket::RECORDS,
+        reference::{name_of, non_empty},
+    },
     pause::PAUSED_OUTCOME,
 };
 
@@ -33,6 +36,7 @@ pub const CONTRACT: StatusContract = StatusContract {
         "lifecycleRules",
         "quotaUsage",
         "size",
+        RECORDS,
         OBSERVED_GENERATION,
     ],
     mode: StatusMode::Force,

@@ -5,7 +5,7 @@ use reconcile_kit::{ErrorClass, ReconcileError};
 use routewright_crds::GarageBucket;
 
 use super::{
-    KEPT_ANNOTATION, KeptSettings, Recorder, Work,
+    KEPT_ANNOTATION, KeptSettings, Recorder, Refusal, RefusalReason, Work,
     ownership::Rivals,
     values::{reservation_alias, wanted_alias},
 };
@@ -14,7 +14,7 @@ use crate::{
     facts::{alias::is_reservation, restore::may_restore_bucket},
 };
 
-/// Records the id of the unclaimed bucket that has the wanted alias.
+/// Records the id of the unclaimed bucket that has the wanted alias. Returns a refusal if only a reservation prevents that.
 ///
 /// # Errors
 /// A failed call or write, or `NotReady` after the write: the next run judges rival claims by the cache.
@@ -29,28 +29,41 @@ pub(super) async fn restore_by_alias(
     admin: &dyn GarageAdmin,
     recorder: &dyn Recorder,
     rivals: &Rivals,
-) -> Result<(), ReconcileError> {
+) -> Result<Option<Refusal>, ReconcileError> {
     let has_id = known.bucket_id.is_some() || wanted.bucket_id.as_deref().is_some_and(|id| !id.is_empty());
     let is_creating =
         known.reservation == Some(reservation_alias(&wanted.namespace, &wanted.name, &wanted.uid));
     let Ok(alias) = wanted_alias(wanted) else {
-        return Ok(());
+        return Ok(None);
     };
     if has_id
         || is_creating
         || wanted.deletion.is_some()
         || !may_restore_bucket(&target.cluster, &wanted.namespace, alias)
     {
-        return Ok(());
+        return Ok(None);
     }
     let found = match admin.bucket_by_alias(alias).await {
-        Err(error) if error.class() == AdminErrorClass::NotFound => return Ok(()),
+        Err(error) if error.class() == AdminErrorClass::NotFound => return Ok(None),
         answer => answer.map_err(|error| ReconcileError::from(&error))?,
     };
-    if found.global_aliases.iter().any(|alias| is_reservation(alias))
-        || rivals.is_named_by_another(bucket, &found.id)
+    if rivals.is_named_by_another(bucket, &found.id) {
+        return Ok(None);
+    }
+    // A backup can date from between the binding of the alias and the removal of the reservation.
+    let mut aliases = found.global_aliases.iter();
+    if let Some(other) =
+        aliases.find(|other| is_reservation(other) && known.reservation.as_ref() != Some(other))
     {
-        return Ok(());
+        let detail = format!(
+            "the bucket with the alias {alias:?} is being created for another object; if that object is gone, remove the \
+             reservation alias {other} in Garage"
+        );
+        return Ok(Some(Refusal::new(
+            RefusalReason::AliasTaken,
+            "spec.globalAlias",
+            &detail,
+        )));
     }
     let kept = KeptSettings::find(wanted, &found);
     if kept != known.kept {
@@ -59,7 +72,7 @@ pub(super) async fn restore_by_alias(
             .await?;
     }
     if recorder.claim(&found.id).is_some() {
-        return Ok(());
+        return Ok(None);
     }
     recorder.persist_status_bucket_id(&found.id).await?;
     Err(ReconcileError::new(

@@ -9,7 +9,11 @@ use super::{
 };
 use crate::{
     admin::{RoutingCondition, RoutingRedirect, RoutingRule},
-    facts::dns_name::check_hostname,
+    facts::{
+        Bucket,
+        dns_name::check_hostname,
+        reference::{name_of, non_empty},
+    },
 };
 
 pub(super) const ROUTING_FIELD: &str = "spec.website.routingRules";
@@ -19,15 +23,27 @@ pub(super) const FALLBACK_FIELD: &str = "spec.website.fallbackDocument";
 const MOST_REDIRECTS: usize = 20;
 const REDIRECT_CODES: [i32; 5] = [301, 302, 303, 307, 308];
 
-pub(super) fn read_routing(open: Option<&Open>) -> RuleList<RoutingRule> {
+/// Whether a request for this host comes back to the bucket.
+pub(super) fn is_own_host(bucket: &Bucket, web_root: Option<&str>, host: &str) -> bool {
+    let alias = non_empty(&bucket.spec.global_alias).unwrap_or_else(|| name_of(&bucket.metadata));
+    let exposure = bucket.spec.website_exposure.as_ref();
+    let listed = exposure.and_then(|exposure| exposure.hostnames.as_deref());
+    let mut exposed = (listed.unwrap_or_default().iter()).chain(&bucket.additions().redirect_hostnames);
+    exposed.any(|own| own == host)
+        || web_root.is_some_and(|root| host == format!("{alias}.{}", root.trim_start_matches('.')))
+}
+
+pub(super) fn read_routing(open: Option<&Open>, is_own: impl Fn(&str) -> bool) -> RuleList<RoutingRule> {
     let mut so_far = Vec::new();
     let convert = |index, rule| {
         let locate = |detail| format!("[{index}]{detail}");
         let rule = convert_rule(rule).map_err(locate)?;
-        so_far.push(rule.clone());
+        let mut local = rule.clone();
+        local.redirect.host_name.take_if(|host| is_own(host));
+        so_far.push(local.clone());
         let loops =
             ": its target leads back to it, so it redirects without end; narrow condition.keyPrefixEquals";
-        require(!starts_loop(&rule, &so_far), loops).map_err(locate)?;
+        require(!starts_loop(&local, &so_far), loops).map_err(locate)?;
         Ok(rule)
     };
     read_list(ROUTING_FIELD, open, Some::<Vec<site::RoutingRule>>, convert)
@@ -39,7 +55,7 @@ fn find_sure_target(rule: &RoutingRule) -> Option<&str> {
         .is_some_and(|condition| condition.http_error_code_returned_equals.is_some());
     let is_redirect = REDIRECT_CODES.contains(&rule.redirect.http_redirect_code?);
     let is_sure = is_redirect && !needs_error && rule.redirect.host_name.is_none();
-    rule.redirect.replace_key_with.as_deref().filter(|_| is_sure)
+    is_sure.then(|| rule.redirect.replace_key_with.as_deref().unwrap_or_default())
 }
 
 /// Follows the redirects from a rule as far as a browser does.
@@ -176,7 +192,8 @@ fn check_redirect(redirect: &RoutingRedirect) -> Checked<()> {
     require(
         redirect.replace_key_prefix_with.is_none(),
         ".redirect.replaceKeyPrefixWith: with a redirect, one request can stop Garage for all buckets; use \
-         replaceKeyWith for each page, the code 200, or an HTTPRoute of your own",
+         an HTTPRoute of your own, or replaceKeyWith for each page. The code 200 works too, but not for paths that end \
+         in /",
     )?;
     let target = redirect.replace_key_with.as_deref().unwrap_or_default();
     require(
@@ -217,7 +234,7 @@ mod tests {
     use super::*;
 
     fn read(rules: Value) -> RuleList<RoutingRule> {
-        read_routing(Some(&Open::from(rules)))
+        read_routing(Some(&Open::from(rules)), |host| host == "own.test")
     }
 
     #[test]
@@ -240,6 +257,8 @@ mod tests {
         let moved =
             |from, to| json!({"condition": {"keyPrefixEquals": from}, "redirect": {"replaceKeyWith": to}});
         assert!(read(json!([moved("b", "c"), moved("a", "b")])).is_named());
+        let home = json!({"condition": {"keyPrefixEquals": "old"}, "redirect": {"hostName": "own.test"}});
+        assert!(read(json!([home])).is_named());
         let circle = read(json!([moved("b", "c"), moved("a", "b"), moved("c", "a")]));
         assert!(
             circle
@@ -271,6 +290,21 @@ mod tests {
             ),
             (&old, json!({"replaceKeyWith": "a b"}), "percent-encode"),
             (&old, json!({"replaceKeyWith": "older.html"}), "without end"),
+            (
+                &json!({}),
+                json!({"hostName": "own.test", "protocol": "https"}),
+                "without end",
+            ),
+            (
+                &old,
+                json!({"hostName": "own.test", "replaceKeyWith": "older"}),
+                "without end",
+            ),
+            (
+                &old,
+                json!({"replaceKeyPrefixWith": "new/"}),
+                "not for paths that end in /",
+            ),
             (&old, json!({}), "has no target"),
             (&old, json!({"replaceKeyWith": "https://a.test/new"}), "not a URL"),
             (

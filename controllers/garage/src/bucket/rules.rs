@@ -7,7 +7,10 @@ use kube::ResourceExt as _;
 use routewright_crds::{GarageBucket, rules::LifecycleRuleStatus};
 
 use super::{
-    routing::{FALLBACK_FIELD, ROUTING_FIELD, find_document_fault, is_fallback, read_fallback, read_routing},
+    routing::{
+        FALLBACK_FIELD, ROUTING_FIELD, find_document_fault, is_fallback, is_own_host, read_fallback,
+        read_routing,
+    },
     rule_values::{CORS_FIELD, LIFECYCLE_FIELD, RuleList, read_cors, read_lifecycle},
 };
 use crate::{
@@ -32,15 +35,17 @@ pub struct WantedRules {
 }
 
 impl WantedRules {
-    /// Reads and validates all kinds of rules.
+    /// Reads and validates all kinds of rules. `web_root` is the cluster's root domain, if known.
     #[must_use]
-    pub fn of(bucket: &Bucket) -> Self {
+    pub fn of(bucket: &Bucket, web_root: Option<&str>) -> Self {
         let website = bucket.spec.website.as_ref().filter(|w| w.enabled == Some(true));
         Self {
             document_fault: website.and_then(|w| find_document_fault(w.error_document.as_deref()?)),
             lifecycle: read_lifecycle(bucket.spec.lifecycle.as_ref()),
             cors: read_cors(bucket.spec.cors.as_ref()),
-            routing: read_routing(bucket.additions().routing_rules.as_ref()),
+            routing: read_routing(bucket.additions().routing_rules.as_ref(), |host| {
+                is_own_host(bucket, web_root, host)
+            }),
             fallback: read_fallback(bucket.additions().fallback_document.as_ref()),
         }
     }

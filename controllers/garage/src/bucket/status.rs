@@ -1,13 +1,16 @@
 //! The fields of a bucket's status, and the damping of its usage figures. Conditions belong to `report`.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use reconcile_kit::StatusField;
 use routewright_crds::{WebsiteConfigStatus, bucket::QuotaUsage};
 use serde_json::Value;
 
-use super::{KeptSettings, rules::RulesOutcome};
-use crate::admin::{BucketId, BucketInfo, WebsiteDocuments};
+use super::{KeptSettings, records, rules::RulesOutcome};
+use crate::{
+    admin::{BucketId, BucketInfo, WebsiteDocuments},
+    facts::bucket::RECORDS,
+};
 
 reconcile_kit::named_enum! {
     /// status.phase of a GarageBucket.
@@ -45,6 +48,8 @@ pub struct StatusProjection {
     pub rules: RulesOutcome,
     /// The settings from before the adoption.
     pub kept: KeptSettings,
+    /// status.records
+    pub records: BTreeMap<&'static str, String>,
     /// status.quotaUsage
     pub usage: Usage,
     /// status.createdAt, RFC 3339
@@ -73,6 +78,7 @@ impl StatusProjection {
             ("websiteConfig", to_field(config.as_ref())),
             ("quotaUsage", to_field(Some(&self.usage.to_status()))),
             ("size", text(&self.usage.size())),
+            (RECORDS, records::to_field(&self.records)),
         ]
     }
 }

@@ -3,7 +3,7 @@
 use std::{fmt, sync::Arc};
 
 use reconcile_kit::{Child, ChildPlan, Desired, ErrorClass, ReconcileError, children::plan::ApplyOptions};
-use routewright_crds::GarageBucket;
+use routewright_crds::{GarageBucket, PREFIX};
 use serde_json::{Value, json};
 
 use super::{
@@ -12,8 +12,8 @@ use super::{
     httproute, ingress,
     lookup::ExposureFacts,
     names::child_name,
-    redirects::{HOSTS_SUFFIX, HTTPS_SUFFIX},
-    resolved::{Redirect, Resolved, Via},
+    redirects::{HOSTS_SUFFIX, HTTPS_SUFFIX, PROBE_SUFFIX},
+    resolved::{Parent, Redirect, Resolved, Via},
 };
 use crate::facts::reference::{name_of, namespace_of};
 
@@ -44,24 +44,39 @@ impl<'a> ChildRef<'a> {
         (child.controller()?.uid == self.owner_uid?).then_some(child)
     }
 
-    /// Lists the hostnames that the bucket's live route for other hostnames redirects.
-    pub(super) fn list_redirected(&self, facts: &dyn ExposureFacts) -> Vec<String> {
+    /// Returns the bucket's live route whose name ends in `suffix`.
+    pub(super) fn find_beside(&self, suffix: &str, facts: &dyn ExposureFacts) -> Option<Arc<Child>> {
         let route = Self {
-            name: [&self.name, HOSTS_SUFFIX].concat(),
+            name: [&self.name, suffix].concat(),
             ..*self
         };
-        let live = route.find_owned(facts);
+        route.find_owned(facts)
+    }
+
+    /// Lists the hostnames that the bucket's live route for other hostnames redirects.
+    pub(super) fn list_redirected(&self, facts: &dyn ExposureFacts) -> Vec<String> {
+        let live = self.find_beside(HOSTS_SUFFIX, facts);
         live.map_or_else(Vec::new, |live| hostnames_of(self.kind, &live))
     }
 
-    /// Plans the removal of the bucket's redirects that are not `wanted`.
-    pub(super) fn plan_surplus(mut self, wanted: &[Redirect], facts: &dyn ExposureFacts) -> Vec<ChildPlan> {
+    /// Plans the removal of the bucket's probe, and of its redirects that are not `wanted`.
+    pub(super) fn plan_surplus(self, wanted: &[Redirect], facts: &dyn ExposureFacts) -> Vec<ChildPlan> {
+        self.plan_removals(&[HOSTS_SUFFIX, HTTPS_SUFFIX, PROBE_SUFFIX], wanted, facts)
+    }
+
+    pub(super) fn plan_probe_removal(self, facts: &dyn ExposureFacts) -> Vec<ChildPlan> {
+        self.plan_removals(&[PROBE_SUFFIX], &[], facts)
+    }
+
+    fn plan_removals(
+        mut self,
+        suffixes: &[&str],
+        wanted: &[Redirect],
+        facts: &dyn ExposureFacts,
+    ) -> Vec<ChildPlan> {
         let mut removals = Vec::new();
         let length = self.name.len();
-        for suffix in [HOSTS_SUFFIX, HTTPS_SUFFIX]
-            .iter()
-            .filter(|_| self.kind == ExposureKind::HttpRoute)
-        {
+        for suffix in suffixes.iter().filter(|_| self.kind == ExposureKind::HttpRoute) {
             self.name.replace_range(length.., suffix);
             let is_wanted = wanted.iter().any(|redirect| redirect.name == self.name);
             if !is_wanted && self.find_owned(facts).is_some() {
@@ -104,7 +119,7 @@ impl fmt::Display for ChildRef<'_> {
 }
 
 /// Builds the child. The framework adds the owner reference and the operator's own labels.
-pub(super) fn build_desired(resolved: &Resolved) -> Desired {
+pub(super) fn build_desired(resolved: &Resolved, owner_uid: &str) -> Desired {
     let mut options = ApplyOptions::default();
     let body = match &resolved.via {
         Via::Ingress(settings) => {
@@ -115,19 +130,42 @@ pub(super) fn build_desired(resolved: &Resolved) -> Desired {
         }
         Via::HttpRoute(settings) => {
             options.whole = httproute::WHOLE;
-            json!({ "spec": httproute::build_spec(resolved, settings) })
+            httproute::build_body(resolved, settings)
         }
     };
-    describe_child(resolved, &resolved.name, body, options)
+    let desired = describe_child(resolved, &resolved.name, body, options);
+    if resolved.is_protected() {
+        // A release without filters would write the route again, and open the site.
+        return desired.fenced(PREFIX, owner_uid);
+    }
+    desired
 }
 
 pub(super) fn build_redirect(resolved: &Resolved, redirect: &Redirect) -> Desired {
+    let body = json!({ "spec": httproute::build_redirect_spec(redirect) });
+    describe_route(resolved, &redirect.name, body)
+}
+
+pub(super) fn build_probe(resolved: &Resolved, parents: &[Parent], owner_uid: &str) -> Desired {
+    let body = httproute::build_probe_body(resolved, parents, &format!("/routewright-probe-{owner_uid}"));
+    let mut probe = describe_route(resolved, &[&resolved.name, PROBE_SUFFIX].concat(), body);
+    // external-dns would send visitors to a Gateway that does not serve them yet.
+    let (key, value) = ("external-dns.alpha.kubernetes.io/controller", "none");
+    probe.annotations.insert(key.to_owned(), value.to_owned());
+    probe
+}
+
+fn describe_route(resolved: &Resolved, name: &str, body: Value) -> Desired {
     let options = ApplyOptions {
         whole: httproute::WHOLE,
         ..ApplyOptions::default()
     };
-    let body = json!({ "spec": httproute::build_redirect_spec(redirect) });
-    describe_child(resolved, &redirect.name, body, options)
+    describe_child(resolved, name, body, options)
+}
+
+/// Returns the end of a message about a child that stays.
+pub(super) fn describe_serving(child: &ChildRef<'_>, hostnames: &[String]) -> String {
+    format!("; until then {child} goes on serving {}", hostnames.join(", "))
 }
 
 fn describe_child(resolved: &Resolved, name: &str, body: Value, options: ApplyOptions) -> Desired {

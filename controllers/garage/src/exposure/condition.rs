@@ -64,3 +64,10 @@ pub(super) fn recorded_kind(bucket: &GarageBucket) -> Option<ExposureKind> {
 pub(super) fn find_condition(bucket: &GarageBucket) -> Option<&Condition> {
     find(bucket.status.as_ref()?.conditions.as_deref()?, CONDITION)
 }
+
+/// Whether the condition has this reason for the bucket's present spec.
+pub(super) fn has_reason_now(bucket: &GarageBucket, reason: Reason) -> bool {
+    find_condition(bucket).is_some_and(|condition| {
+        condition.reason == reason.as_str() && condition.observed_generation == bucket.metadata.generation
+    })
+}

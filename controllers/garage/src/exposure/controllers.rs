@@ -6,6 +6,7 @@ use kube::ResourceExt;
 use reconcile_kit::{
     Context, Controller, End, Operator, Plan, ReconcileError, Report, Request, Requirements, Verdict,
     cache::{ApiState, Origin, presence::PresenceSnapshot},
+    operator::ControllerBuilder,
 };
 use routewright_crds::GarageBucket;
 
@@ -17,11 +18,14 @@ use super::{
     child::ChildRef,
     claims::{ClaimAnswer, HostClaims},
     condition::CONTRACT,
+    filters::check_adoption,
+    former_kind::{mention_former, on_former_gone, on_replacement},
     ingress::read_addresses,
     lookup::ExposureFacts,
     metrics::count_exposures,
     pace::AddressPace,
     plan::{ExposurePlan, Reach, plan, plan_blocked},
+    probe::await_new_parents,
     selection::Selection,
     sharing::SharedHostname,
     status,
@@ -165,7 +169,7 @@ impl<E: Exposer> Controller for ExposureController<E> {
         if E::KIND == ExposureKind::Ingress {
             self.hold_addresses(&request.object, &mut plan);
         }
-        Ok(plan)
+        Ok(await_new_parents(&request.object, plan, self.facts.as_ref()))
     }
 
     fn requirements(&self, bucket: &Bucket) -> Requirements {
@@ -181,7 +185,8 @@ impl<E: Exposer> Controller for ExposureController<E> {
             End::Settled { plan, children, .. } => status::report(E::KIND, bucket, plan, children),
             End::Failed(error) => status::report_error(E::KIND, bucket, error),
         };
-        status::add_reconciling(report)
+        let report = status::add_reconciling(report);
+        mention_former(report, E::KIND.other(), bucket, self.facts.as_ref())
     }
 }
 
@@ -216,12 +221,27 @@ fn register_kind<E: Exposer>(operator: Operator, own: &Arc<ExposureCaches>, is_e
     let builder = operator.controller(controller).feature(E::FEATURE, is_enabled);
     let on_class = on_class(&own.garage, builder.queue());
     let watches_classes = E::KIND == ExposureKind::Ingress && own.watches_classes;
-    let builder = builder
+    let builder = follow_switches(builder, own)
         .predicate(status_matters)
+        .when(E::KIND == ExposureKind::HttpRoute, |c| c.adopt_if(check_adoption))
         .force_status_if(is_managed)
         .when(is_enabled, |c| c.owns_kind(E::KIND.api(), |_, _| true))
         .when(watches_classes, |c| c.watches_cache(&own.classes, on_class));
     watch_facts(builder, &own.garage).status(CONTRACT)
+}
+
+/// Lets each of the two controllers hear what the other does during a switch of kind.
+fn follow_switches<E: Exposer>(
+    builder: ControllerBuilder<ExposureController<E>>,
+    own: &Arc<ExposureCaches>,
+) -> ControllerBuilder<ExposureController<E>> {
+    let queue = builder.queue();
+    builder
+        .listens(
+            &own.garage.buckets,
+            on_replacement(E::KIND, own.clone(), queue.clone()),
+        )
+        .listens(own.children(E::KIND.other()), on_former_gone(queue))
 }
 
 /// Returns the controller, and the operator with the listener that keeps the controller's claims.

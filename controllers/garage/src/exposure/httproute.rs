@@ -6,17 +6,46 @@ use gateway_api::httproutes::{
     HttpRouteRulesFiltersType, HttpRouteRulesFiltersUrlRewrite, HttpRouteRulesMatches,
     HttpRouteRulesMatchesPath, HttpRouteRulesMatchesPathType, HttpRouteSpec,
 };
+use serde_json::{Value, json};
 
-use super::resolved::{BackendPort, Parent, Redirect, Resolved, RouteSettings};
+use super::resolved::{BackendPort, Parent, Redirect, Resolved, RouteSettings, Via};
 
 /// The parts of our HTTPRoute that hold what was resolved and nothing else: which hosts it serves, where and how.
 pub(super) const WHOLE: &[&str] = &["/spec/parentRefs", "/spec/hostnames", "/spec/rules"];
+
+/// Builds the body of the website's route. The filters of the spec follow the URLRewrite, whose position `alias_use` knows.
+pub(super) fn build_body(resolved: &Resolved, settings: &RouteSettings) -> Value {
+    let mut body = json!({ "spec": build_spec(resolved, settings) });
+    if !settings.filters.is_empty()
+        && let Some(Value::Object(rule)) = body.pointer_mut("/spec/rules/0")
+        && let Value::Array(filters) = rule.entry("filters").or_insert_with(|| json!([]))
+    {
+        filters.extend(settings.filters.iter().map(|filter| json!(filter)));
+    }
+    body
+}
+
+/// Builds the body of the website's route for other parents, and only for the paths below `prefix`.
+pub(super) fn build_probe_body(resolved: &Resolved, parents: &[Parent], prefix: &str) -> Value {
+    let Via::HttpRoute(settings) = &resolved.via else {
+        return Value::Null;
+    };
+    let settings = RouteSettings {
+        parents: parents.to_vec(),
+        ..settings.clone()
+    };
+    let mut body = build_body(resolved, &settings);
+    if let Some(path) = body.pointer_mut("/spec/rules/0/matches/0/path/value") {
+        *path = prefix.into();
+    }
+    body
+}
 
 /// Builds one rule for all hostnames and paths, with a URLRewrite if a hostname needs it.
 ///
 /// The spec includes the API server's defaults, so that a second apply changes nothing and a comparison with the live
 /// object needs no knowledge of defaults.
-pub(super) fn build_spec(resolved: &Resolved, settings: &RouteSettings) -> HttpRouteSpec {
+fn build_spec(resolved: &Resolved, settings: &RouteSettings) -> HttpRouteSpec {
     let backend = resolved.backend.clone();
     let backend_ref = HttpRouteRulesBackendRefs {
         group: Some(backend.group),
@@ -60,7 +89,7 @@ pub(super) fn build_redirect_spec(redirect: &Redirect) -> HttpRouteSpec {
                 .is_to_https
                 .then_some(HttpRouteRulesFiltersRequestRedirectScheme::Https),
             port: redirect.to_port.map(i32::from),
-            status_code: Some(301),
+            status_code: Some(redirect.status_code.into()),
             path: None,
         }),
         ..Default::default()

@@ -3,8 +3,9 @@
 //! A reconcile passes through these files in order. All of them are pure.
 //!
 //! 1. [`selection`] reads which exposure the bucket asks for.
-//! 2. [`plan`] looks up cluster and grants; `validate`, `resolve` and [`redirects`] yield a `resolved` or a `blocked` exposure.
-//! 3. `ingress` or `httproute` builds the child, and the framework applies it.
+//! 2. [`plan`] looks up cluster and grants; `validate`, `resolve`, [`filters`] and [`redirects`] yield a `resolved` or a `blocked` exposure.
+//! 3. `ingress` or `httproute` builds the child, and the framework applies it. After a switch, `former_kind` and `probe` keep
+//!    the old child meanwhile.
 //! 4. [`status`] reports on the live child, with the help of [`class`] and `readiness`.
 //!
 //! State lives in `caches`, `claims`, `sharing`, `pace` and [`metrics`]; [`controllers`] joins it with the framework.
@@ -17,6 +18,8 @@ mod claims;
 pub mod class;
 pub mod condition;
 pub mod controllers;
+pub mod filters;
+mod former_kind;
 pub mod hostname;
 mod httproute;
 mod ingress;
@@ -25,6 +28,7 @@ pub mod metrics;
 pub mod names;
 mod pace;
 pub mod plan;
+mod probe;
 mod readiness;
 pub mod redirects;
 mod resolve;

@@ -1,6 +1,6 @@
 //! Plans the child of one exposure controller for one bucket. Reads caches and sends no request; `status` builds the report.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use reconcile_kit::{ChildPlan, Plan, ReconcileError};
 
@@ -10,15 +10,21 @@ use super::{
     blocked::{Blocked, ChildEffect},
     child::{ChildRef, build_desired, build_redirect, hostnames_of},
     class::IngressClasses,
+    condition::{Reason, has_reason_now},
+    filters::{check_field_kept, lacks_protection, resolve_filters},
+    former_kind::find_bridge,
     lookup::ExposureFacts,
     redirects::add_redirects,
     resolve::{Inputs, resolve},
-    resolved::Resolved,
+    resolved::{Parent, Resolved, Via},
     selection::{Selection, WantedExposure},
     sharing::SharedHostname,
     validate::check_namespace_limit,
 };
 use crate::facts::{Bucket, Facts, NotReady, grant, reference::build_grant_reference};
+
+/// How soon a route that gains its protection is looked at again, in case the write is refused.
+const PROTECTION_CHECK: Duration = Duration::from_secs(1);
 
 /// The access of a controller to its kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,6 +61,13 @@ pub enum ExposurePlan {
         /// Hostnames that the existing child still serves.
         serving: Vec<String>,
     },
+    /// The route stays as it is until its new parents have accepted a probe.
+    Probing {
+        /// The parents that the route lacks.
+        parents: Vec<Parent>,
+        /// Hostnames that the route still serves.
+        serving: Vec<String>,
+    },
     /// The child should exist.
     Exposed {
         /// The description of the child.
@@ -82,10 +95,13 @@ pub fn plan(
         Ok(wanted) if is_reporter => match look_up_and_resolve(bucket, &wanted, facts.garage())? {
             Ok(resolved) => {
                 child.check_visible(facts)?;
-                Ok(plan_exposed(bucket, child, resolved, facts))
+                plan_resolved(bucket, child, resolved, facts)
             }
             Err(blocked) => plan_blocked(bucket, child, blocked, facts),
         },
+        Ok(_) if reach == Reach::Full && find_bridge(kind, bucket, facts).is_some() => {
+            Ok(Plan::new(ExposurePlan::Aside { leftover: None }))
+        }
         Ok(_) | Err(Blocked::Unset | Blocked::Deleting) => plan_unwanted(child, is_reporter, reach, facts),
         Err(blocked @ Blocked::Ambiguous { .. }) => plan_ambiguous(bucket, child, blocked, reach, facts),
         Err(blocked @ Blocked::Paused) if is_reporter => {
@@ -122,13 +138,43 @@ fn look_up_and_resolve(
         namespace_labels: labels.as_ref(),
         guards: facts.guards(),
     };
-    let resolved = match resolve(wanted, &inputs) {
+    let mut resolved = match resolve(wanted, &inputs) {
         Ok(resolved) => resolved,
         blocked => return Ok(blocked),
     };
     let limit = facts.namespace_limit(reference.from_namespace)?;
     let checked = check_namespace_limit(bucket, wanted, &resolved.hostnames, &limit);
-    Ok(checked.and_then(|()| add_redirects(resolved, bucket, facts.guards(), &limit)))
+    Ok(checked.and_then(|()| {
+        if let Via::HttpRoute(settings) = &mut resolved.via {
+            settings.filters = resolve_filters(bucket, facts.guards())?;
+        }
+        add_redirects(resolved, bucket, facts.guards(), &limit)
+    }))
+}
+
+/// Plans the wanted child, unless the live one would lose its protection, or cannot get it.
+fn plan_resolved(
+    bucket: &Bucket,
+    child: ChildRef<'_>,
+    resolved: Resolved,
+    facts: &dyn ExposureFacts,
+) -> Result<Plan<ExposurePlan>, ReconcileError> {
+    let live = child.find_owned(facts);
+    if let Err(blocked) = check_field_kept(bucket, live.as_deref()) {
+        return plan_blocked(bucket, child, blocked, facts);
+    }
+    if !live.is_some_and(|live| lacks_protection(&live, bucket)) {
+        return Ok(plan_exposed(bucket, child, resolved, facts));
+    }
+    // The write was refused. The deletion triggers the next attempt, which then starts from a closed site.
+    if has_reason_now(bucket, Reason::ReconcileFailed) {
+        let removal = child.plan_removal(facts)?;
+        return Ok(remove_all(Plan::new(ExposurePlan::Silent), removal, child, facts));
+    }
+    Ok(Plan {
+        requeue: Some(PROTECTION_CHECK),
+        ..plan_exposed(bucket, child, resolved, facts)
+    })
 }
 
 fn plan_exposed(
@@ -137,7 +183,7 @@ fn plan_exposed(
     resolved: Resolved,
     facts: &dyn ExposureFacts,
 ) -> Plan<ExposurePlan> {
-    let desired = build_desired(&resolved);
+    let desired = build_desired(&resolved, bucket.metadata.uid.as_deref().unwrap_or_default());
     let mut others = child.plan_surplus(&resolved.redirects, facts);
     others.extend(
         resolved
@@ -181,9 +227,10 @@ pub(super) fn plan_blocked(
     facts: &dyn ExposureFacts,
 ) -> Result<Plan<ExposurePlan>, ReconcileError> {
     let live = child.find_owned(facts);
-    // While the cluster is away, the condition stays as it is, and could not report a removal.
+    // While the cluster is away, its root domain is unknown.
     let is_judged = !matches!(blocked, Blocked::ClusterUnavailable { .. });
     let effect = match &live {
+        Some(live) if lacks_protection(live, bucket) => ChildEffect::Removed,
         Some(live) if is_judged && is_astray(child.kind, live, bucket, facts.garage()) => {
             ChildEffect::Removed
         }
@@ -204,7 +251,8 @@ pub(super) fn plan_blocked(
         ChildEffect::Kept if kept.is_none() && is_judged => {
             child.plan_surplus(&[], facts).into_iter().fold(plan, Plan::with)
         }
-        ChildEffect::Kept | ChildEffect::Untouched => plan,
+        ChildEffect::Kept => child.plan_probe_removal(facts).into_iter().fold(plan, Plan::with),
+        ChildEffect::Untouched => plan,
     })
 }
 
@@ -225,7 +273,9 @@ fn plan_ambiguous(
     let live = child.find_owned(facts).filter(|_| reach == Reach::Full);
     match live {
         Some(live)
-            if check_alias_kept(bucket).is_err() || is_astray(child.kind, &live, bucket, facts.garage()) =>
+            if check_alias_kept(bucket).is_err()
+                || is_astray(child.kind, &live, bucket, facts.garage())
+                || lacks_protection(&live, bucket) =>
         {
             Ok(remove_all(plan, child.plan_removal(facts)?, child, facts))
         }

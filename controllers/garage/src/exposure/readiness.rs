@@ -1,9 +1,12 @@
 //! Whether the Gateways serve an HTTPRoute, from the route's own status. Reads untyped JSON: entries of other
 //! controllers may hold anything, and must never make the rest unreadable.
 
-use reconcile_kit::error::{bounded, condition_text};
+use reconcile_kit::{
+    Child,
+    error::{bounded, condition_text},
+};
 use routewright_crds::ExposureParentStatus;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::resolved::{GATEWAY_GROUP, Parent};
 
@@ -100,6 +103,35 @@ pub(super) fn judge_readiness(live: &Value, wanted: &[Parent]) -> Readiness {
     Readiness { parents }
 }
 
+/// The live object with the metadata that readiness looks at.
+pub(super) fn read_live(live: Option<&Child>) -> Value {
+    let Some(live) = live else { return Value::Null };
+    let mut object = live.rest();
+    if let Some(map) = object.as_object_mut() {
+        let meta = json!({ "namespace": live.metadata.namespace, "generation": live.metadata.generation });
+        map.insert("metadata".into(), meta);
+    }
+    object
+}
+
+/// Lists the parents that have accepted any generation of the route, and so may still serve it.
+pub(super) fn list_accepting<'a>(live: &'a Value, parents: &'a [Parent]) -> impl Iterator<Item = &'a Parent> {
+    let namespace = live.pointer("/metadata/namespace").and_then(Value::as_str);
+    let entries = live.pointer("/status/parents").and_then(Value::as_array);
+    parents.iter().filter(move |parent| {
+        entries.into_iter().flatten().any(|entry| {
+            let reference = entry.get("parentRef").unwrap_or_default();
+            refers_to(reference, namespace.unwrap_or_default(), parent)
+                && find_condition(entry, "Accepted").map(status_of) == Some("True")
+        })
+    })
+}
+
+fn find_condition<'a>(entry: &'a Value, type_: &str) -> Option<&'a Value> {
+    let mut conditions = entry.get("conditions")?.as_array()?.iter();
+    conditions.find(|one| one.get("type").and_then(Value::as_str) == Some(type_))
+}
+
 /// The verdict of one controller on one parent.
 struct ParentVerdict {
     accepted: bool,
@@ -165,17 +197,8 @@ enum ConditionState {
 
 /// Returns the verdict of a status entry, or `None` if the entry is not about acceptance (controllers of policies write such ones).
 fn judge(entry: &Value, generation: Option<i64>) -> Option<ParentVerdict> {
-    let conditions = entry
-        .get("conditions")
-        .and_then(Value::as_array)
-        .map_or(&[][..], Vec::as_slice);
-    let find = |type_: &str| {
-        conditions
-            .iter()
-            .find(|c| c.get("type").and_then(Value::as_str) == Some(type_))
-    };
-    let accepted = find("Accepted")?;
-    let resolved_refs = find("ResolvedRefs");
+    let accepted = find_condition(entry, "Accepted")?;
+    let resolved_refs = find_condition(entry, "ResolvedRefs");
     let (is_accepted, is_resolved) = (
         judge_condition(Some(accepted), generation),
         judge_condition(resolved_refs, generation),
@@ -202,7 +225,7 @@ fn judge(entry: &Value, generation: Option<i64>) -> Option<ParentVerdict> {
         }
     }
     // Not every Gateway knows Ready; one that does must say True, for whichever generation.
-    let ready = find("Ready");
+    let ready = find_condition(entry, "Ready");
     if let Some(status) = ready.map(status_of).filter(|status| *status != "True") {
         refuses |= status == "False";
         missing.push(describe(
@@ -211,7 +234,7 @@ fn judge(entry: &Value, generation: Option<i64>) -> Option<ParentVerdict> {
             ready,
         ));
     }
-    let partially_invalid = find("PartiallyInvalid");
+    let partially_invalid = find_condition(entry, "PartiallyInvalid");
     if partially_invalid.map(status_of) == Some("True") {
         refuses = true;
         missing.push(describe("PartiallyInvalid", "True", partially_invalid));

@@ -14,7 +14,10 @@ use crate::facts::{Bucket, cluster::port_number, guards::Guards, hostname_labels
 pub const HOSTS_SUFFIX: &str = "-hosts";
 /// Ends the name of the route that redirects plain HTTP.
 pub const HTTPS_SUFFIX: &str = "-https";
+/// Ends the name of the route that tries new parents during a switch.
+pub const PROBE_SUFFIX: &str = "-probe";
 
+const STATUS_CODES: [i32; 5] = [301, 302, 303, 307, 308];
 const HOSTS_FIELD: &str = "spec.websiteExposure.redirectHostnames";
 const HTTPS_FIELD: &str = "spec.websiteExposure.gateway.httpsRedirect";
 
@@ -45,6 +48,7 @@ pub(super) fn add_redirects(
         return Ok(resolved);
     };
     let plain = resolve_plain_parents(bucket, &settings.parents)?;
+    let status_code = resolve_status_code(bucket)?;
     if !additions.redirect_hostnames.is_empty() {
         resolved.redirects.push(Redirect {
             name: [&resolved.name, HOSTS_SUFFIX].concat(),
@@ -57,6 +61,7 @@ pub(super) fn add_redirects(
             to_hostname: Some(main.to_owned()),
             is_to_https: is_https,
             to_port: port,
+            status_code,
         });
     }
     if !plain.is_empty() {
@@ -67,6 +72,7 @@ pub(super) fn add_redirects(
             to_hostname: None,
             is_to_https: true,
             to_port: port,
+            status_code,
         });
     }
     if let Some(long) = resolved
@@ -81,6 +87,19 @@ pub(super) fn add_redirects(
         return Err(blame_bucket(bucket, "metadata.name", reason));
     }
     Ok(resolved)
+}
+
+fn resolve_status_code(bucket: &Bucket) -> Result<i32, Blocked> {
+    let code = bucket.additions().redirect_status_code.unwrap_or(301);
+    if STATUS_CODES.contains(&code) {
+        return Ok(code);
+    }
+    let reason = format!("is {code}: write 301, 302, 303, 307 or 308");
+    Err(blame_bucket(
+        bucket,
+        "spec.websiteExposure.redirectStatusCode",
+        reason,
+    ))
 }
 
 fn check_hostnames(

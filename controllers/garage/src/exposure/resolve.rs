@@ -85,7 +85,11 @@ pub(super) fn resolve(wanted: &WantedExposure<'_>, inputs: &Inputs<'_>) -> Resul
             let rewrite = hostnames.first_to_rewrite().is_some();
             let rewrite_to = hostnames.canonical.clone().filter(|_| rewrite);
             let parents = resolve_parents(bucket, gateway)?;
-            Via::HttpRoute(RouteSettings { parents, rewrite_to })
+            Via::HttpRoute(RouteSettings {
+                parents,
+                rewrite_to,
+                filters: Vec::new(),
+            })
         }
     };
     let name = name_of(&bucket.metadata);

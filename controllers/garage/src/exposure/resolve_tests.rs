@@ -22,7 +22,7 @@ fn found(cluster: &GarageCluster) -> FoundCluster {
 impl Resolved {
     /// The desired child as one manifest.
     fn body(&self) -> Value {
-        let desired = build_desired(self);
+        let desired = build_desired(self, "uid");
         let mut body = desired.body;
         body["apiVersion"] = json!(format!("{}/{}", desired.kind.group, desired.kind.version));
         body["kind"] = json!(desired.kind.kind);

@@ -2,6 +2,9 @@
 
 use std::{collections::BTreeMap, fmt};
 
+use routewright_crds::site_filter::SiteFilter;
+use serde_json::Value;
+
 use super::ExposureKind;
 
 pub(super) const GATEWAY_GROUP: &str = "gateway.networking.k8s.io";
@@ -25,7 +28,7 @@ pub struct Resolved {
     pub redirects: Vec<Redirect>,
 }
 
-/// An HTTPRoute that answers every request with 301, and keeps its path and query.
+/// An HTTPRoute that redirects every request, and keeps its path and query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Redirect {
     pub name: String,
@@ -36,6 +39,7 @@ pub struct Redirect {
     /// Otherwise the scheme of the request stays.
     pub is_to_https: bool,
     pub to_port: Option<u16>,
+    pub status_code: i32,
 }
 
 impl Resolved {
@@ -46,6 +50,11 @@ impl Resolved {
             .iter()
             .find(|redirect| redirect.to_hostname.is_some());
         redirect.map_or(&[], |redirect| &redirect.hostnames)
+    }
+
+    /// Whether the route has an ExtensionRef.
+    pub(super) fn is_protected(&self) -> bool {
+        matches!(&self.via, Via::HttpRoute(settings) if settings.filters.iter().any(|one| one.extension_ref.is_some()))
     }
 
     pub fn kind(&self) -> ExposureKind {
@@ -86,6 +95,8 @@ pub struct RouteSettings {
     pub parents: Vec<Parent>,
     /// The canonical host, if the Host must be rewritten to it because some hostname does not resolve by itself.
     pub rewrite_to: Option<String>,
+    /// The filters of the spec.
+    pub filters: Vec<SiteFilter>,
 }
 
 /// A parent of an HTTPRoute with every default filled in: the key of an entry in `status.parents`.
@@ -100,6 +111,28 @@ pub struct Parent {
 }
 
 impl Parent {
+    /// Lists the parents of a live route.
+    pub(super) fn list(route: &Value) -> Vec<Self> {
+        let namespace = route.pointer("/metadata/namespace").and_then(Value::as_str);
+        let references = route.pointer("/spec/parentRefs").and_then(Value::as_array);
+        (references.into_iter().flatten())
+            .map(|reference| Self::read(reference, namespace.unwrap_or_default()))
+            .collect()
+    }
+
+    fn read(reference: &Value, route_namespace: &str) -> Self {
+        let text = |field: &str| reference.get(field).and_then(Value::as_str);
+        let port = reference.get("port").and_then(Value::as_u64);
+        Self {
+            group: text("group").unwrap_or(GATEWAY_GROUP).to_owned(),
+            kind: text("kind").unwrap_or("Gateway").to_owned(),
+            namespace: text("namespace").unwrap_or(route_namespace).to_owned(),
+            name: text("name").unwrap_or_default().to_owned(),
+            section_name: text("sectionName").map(str::to_owned),
+            port: port.and_then(|port| port.try_into().ok()),
+        }
+    }
+
     /// Returns the reference to all listeners of this parent.
     pub(super) fn to_whole(&self) -> Self {
         Self {

@@ -9,19 +9,19 @@ use reconcile_kit::{
     Report, StatusField, children::state::SettledChild, status::progress::RECONCILING,
 };
 use routewright_crds::{GarageBucket, WebsiteExposureStatus};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{
     ExposureKind,
     blocked::{Blocked, ConditionEffect, StatusEffect},
-    child::{ChildRef, hostnames_of},
+    child::{ChildRef, describe_serving, hostnames_of},
     class::{ClassState, IngressClasses},
     condition::{CONDITION, FIELD, LONG_RETRY, Reason, SHORT_RETRY, find_condition, recorded_kind},
     ingress::read_addresses,
     names::child_name,
     plan::ExposurePlan,
-    readiness::{Readiness, judge_readiness},
-    resolved::{Redirect, Resolved, Via},
+    readiness::{Readiness, judge_readiness, read_live},
+    resolved::{Parent, Resolved, Via},
     selection::Selection,
     sharing::SharedHostname,
 };
@@ -88,9 +88,11 @@ pub fn report(kind: ExposureKind, bucket: &GarageBucket, plan: &ExposurePlan, ch
             note_removal(kind, report, leftover.as_deref(), children)
         }
         ExposurePlan::Blocked { blocked, serving } => {
-            let report = report_blocked(kind, bucket, blocked, serving);
+            let is_removed = (children.0.iter()).any(|child| child.name == child_name(&bucket.name_any()));
+            let report = report_blocked(kind, bucket, blocked, serving, is_removed);
             record_failed_removal(kind, bucket, note_removal(kind, report, None, children), children)
         }
+        ExposurePlan::Probing { parents, serving } => report_probe(bucket, parents, serving, children),
         ExposurePlan::Exposed {
             resolved,
             classes,
@@ -213,12 +215,12 @@ fn report_blocked(
     bucket: &GarageBucket,
     blocked: &Blocked,
     serving: &[String],
+    is_removed: bool,
 ) -> Report {
     let effect = blocked.effect();
     let mut message = blocked.to_string();
     if !serving.is_empty() {
-        let (child, hosts) = (ChildRef::new(kind, bucket), serving.join(", "));
-        message.push_str(&format!("; until then {child} goes on serving {hosts}"));
+        message += &describe_serving(&ChildRef::new(kind, bucket), serving);
     }
     let wait_for = |reason, retry| Outcome::Waiting { reason, retry };
     let outcome = effect.retry.map_or(Outcome::Done, |retry| match blocked {
@@ -229,8 +231,9 @@ fn report_blocked(
     let live = find_condition(bucket);
     // The message of a pause must not outlast the pause.
     let current = live.filter(|live| !live.message.starts_with(&Blocked::Paused.to_string()));
-    let has_child =
-        current.is_some_and(|live| implies_child(&live.reason)) && recorded_kind(bucket) == Some(kind);
+    let has_child = current.is_some_and(|live| implies_child(&live.reason))
+        && recorded_kind(bucket) == Some(kind)
+        && !is_removed;
     let (kept, changed) = match effect.condition {
         ConditionEffect::Untouched => (true, None),
         ConditionEffect::Removed => (false, None),
@@ -250,7 +253,7 @@ fn report_blocked(
     match effect.status {
         // No kind is selected, so no child is removed: the record stays for the day when one is.
         StatusEffect::Kept if matches!(blocked, Blocked::Ambiguous { .. }) => report,
-        // The recorded child of the other kind is being removed.
+        // The status describes only the selected kind.
         StatusEffect::Kept if !kept && recorded_kind(bucket).is_some_and(|other| other != kind) => {
             report.field(FIELD, set_status(type_only(kind)))
         }
@@ -469,7 +472,7 @@ fn judge_redirects(mut report: Report, resolved: &Resolved, children: &Children)
             .redirects
             .iter()
             .find(|redirect| redirect.name == child.name);
-        judge_redirect(child, wanted)
+        judge_route(child, wanted.map(|redirect| redirect.parents.as_slice()))
     });
     if let (Some(problem), [own]) = (problem, report.conditions.as_mut_slice())
         && own.reason == Reason::Exposed.as_str()
@@ -483,15 +486,41 @@ fn judge_redirects(mut report: Report, resolved: &Resolved, children: &Children)
     report
 }
 
-fn judge_redirect(child: &SettledChild, wanted: Option<&Redirect>) -> Option<Condition> {
+/// Reports that the route stays as it is, and why its probe is not accepted yet.
+fn report_probe(
+    bucket: &GarageBucket,
+    parents: &[Parent],
+    serving: &[String],
+    children: &Children,
+) -> Report {
+    let kind = ExposureKind::HttpRoute;
+    let problem = children
+        .0
+        .iter()
+        .find_map(|probe| judge_route(probe, Some(parents)));
+    let mut own = problem.unwrap_or_else(|| condition(Reason::NotReady, "the route is about to move"));
+    own.message += &describe_serving(&ChildRef::new(kind, bucket), serving);
+    let report = Report::new(Outcome::Waiting {
+        reason: "route parents",
+        retry: SHORT_RETRY,
+    });
+    if recorded_kind(bucket) == Some(kind) {
+        return report.condition(own);
+    }
+    let block = type_and_known_name(kind, bucket, true);
+    report.condition(own).field(FIELD, set_status(block))
+}
+
+/// Returns the problem of a route beside the website's own. It has no `parents` if it is unwanted.
+fn judge_route(child: &SettledChild, parents: Option<&[Parent]>) -> Option<Condition> {
     let title = format!("HTTPRoute {}/{}", child.namespace, child.name);
-    match (&child.state, wanted) {
+    match (&child.state, parents) {
         (ChildState::Failed(_, message), _) => Some(condition(Reason::ReconcileFailed, message.clone())),
         (_, None) => None,
         (ChildState::Foreign { owner }, _) => Some(describe_foreign(&title, owner)),
         (ChildState::Waiting, _) => Some(describe_terminating(&title, child.live.as_deref())),
-        (_, Some(redirect)) => {
-            let readiness = judge_readiness(&read_live(child.live.as_deref()), &redirect.parents);
+        (_, Some(parents)) => {
+            let readiness = judge_readiness(&read_live(child.live.as_deref()), parents);
             (!readiness.ready())
                 .then(|| condition(Reason::NotReady, format!("{title}: {}", readiness.message())))
         }
@@ -512,17 +541,6 @@ fn describe_terminating(child: &dyn Display, live: Option<&Child>) -> Condition 
     let message =
         format!("{child} is being deleted and held back by {finalizers}: it is created anew once it is gone");
     condition(Reason::NotReady, message)
-}
-
-/// The live object with the metadata that readiness looks at.
-fn read_live(live: Option<&Child>) -> Value {
-    let Some(live) = live else { return Value::Null };
-    let mut object = live.rest();
-    if let Some(map) = object.as_object_mut() {
-        let meta = json!({ "namespace": live.metadata.namespace, "generation": live.metadata.generation });
-        map.insert("metadata".into(), meta);
-    }
-    object
 }
 
 #[cfg(test)]

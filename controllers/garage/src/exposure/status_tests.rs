@@ -4,6 +4,8 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use serde_json::from_value;
 
+use serde_json::Value;
+
 use super::*;
 use crate::{
     exposure::{blocked::InvalidField, class::KnownClass, condition::CONTRACT, resolved::*},
@@ -65,6 +67,7 @@ fn resolved(kind: ExposureKind) -> Resolved {
                 port: None,
             }],
             rewrite_to: None,
+            filters: Vec::new(),
         }),
     };
     Resolved {

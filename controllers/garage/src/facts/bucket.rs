@@ -2,6 +2,7 @@
 
 use std::{
     borrow::Cow,
+    collections::BTreeMap,
     ops::{Deref, DerefMut},
     sync::LazyLock,
 };
@@ -14,7 +15,7 @@ use kube::{
 use reconcile_kit::Object;
 use routewright_crds::{
     GarageBucket, Open,
-    site::{ExposureAdditions, ExposureStatusAdditions, GatewayAdditions, HttpsRedirect},
+    site::{ExposureAdditions, ExposureStatusAdditions, GatewayAdditions, HttpsRedirect, StatusAdditions},
 };
 use serde::{Deserialize, Deserializer, de::DeserializeOwned};
 use serde_json::Value;
@@ -23,6 +24,8 @@ use super::unknown_fields::{KnownFields, describe_problems, has_foreign_finalize
 
 /// The condition that exposure writes.
 pub(crate) const EXPOSED: &str = "WebsiteExposed";
+/// The field of the status that copies the records in the annotations.
+pub(crate) const RECORDS: &str = "records";
 
 /// A GarageBucket with all fields that Routewright reads.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -47,6 +50,12 @@ pub(crate) struct Additions {
     pub scheme: Option<String>,
     /// `spec.websiteExposure.gateway.httpsRedirect`
     pub https_redirect: Option<HttpsRedirect>,
+    /// `spec.websiteExposure.redirectStatusCode`
+    pub redirect_status_code: Option<i32>,
+    /// `spec.websiteExposure.gateway.filters`, not yet validated.
+    pub filters: Option<Open>,
+    /// `status.records`
+    pub shown_records: BTreeMap<String, String>,
     /// `status.websiteExposure.redirectHostnames`
     pub shown_redirects: Vec<String>,
     /// Describes the unknown fields of the spec.
@@ -71,6 +80,7 @@ impl Bucket {
         // Another operator's CRD may let these have another type.
         let shown: ExposureStatusAdditions =
             decode_part(object, "/status/websiteExposure").unwrap_or_default();
+        let status: StatusAdditions = decode_part(object, "/status").unwrap_or_default();
         let carry = |pointer| {
             object
                 .pointer(pointer)
@@ -87,6 +97,9 @@ impl Bucket {
             redirect_hostnames: exposure.redirect_hostnames.unwrap_or_default(),
             scheme: exposure.scheme,
             https_redirect: gateway.https_redirect,
+            redirect_status_code: exposure.redirect_status_code,
+            filters: carry("/spec/websiteExposure/gateway/filters"),
+            shown_records: status.records.unwrap_or_default(),
             shown_redirects: shown.redirect_hostnames.unwrap_or_default(),
             ignored: spec.and_then(describe_ignored),
         };
@@ -186,6 +199,10 @@ impl Object for Bucket {
     }
 
     fn status_field(&self, field: &str) -> Option<Value> {
+        if field == RECORDS {
+            let shown = &self.additions().shown_records;
+            return (!shown.is_empty()).then(|| serde_json::json!(shown));
+        }
         let value = self.typed.status_field(field)?;
         Some(match field {
             "websiteExposure" => add_addresses(value, self.public_url(), &self.additions().shown_redirects),

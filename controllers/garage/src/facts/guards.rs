@@ -1,4 +1,4 @@
-//! The limits that an installation sets for tenants: hostnames, global aliases that are hostnames, annotations and labels.
+//! The limits that an installation sets for tenants: hostnames, global aliases that are hostnames, annotations, labels and filters.
 //! Off where a list is empty. Only the rules live here; exposure and the bucket controller
 //! name the field of the bucket that breaks one.
 
@@ -20,6 +20,8 @@ pub struct Guards {
     pub httproute_annotation_prefixes: Vec<String>,
     /// Allowed prefixes of label keys on both kinds.
     pub label_prefixes: Vec<String>,
+    /// The kinds that an ExtensionRef may name, as `Kind.group`. If any limit is set, an empty list allows none.
+    pub filter_kinds: Vec<String>,
 }
 
 /// No limits.
@@ -29,6 +31,7 @@ pub static UNLIMITED: Guards = Guards {
     ingress_annotation_prefixes: Vec::new(),
     httproute_annotation_prefixes: Vec::new(),
     label_prefixes: Vec::new(),
+    filter_kinds: Vec::new(),
 };
 
 impl Guards {
@@ -48,6 +51,11 @@ impl Guards {
     pub fn allows_label(&self, key: &str) -> bool {
         let prefixes = &self.label_prefixes;
         prefixes.is_empty() || prefixes.iter().any(|prefix| key.starts_with(prefix))
+    }
+
+    /// Whether a website may use a filter of this `Kind.group`. Such a filter can change the host, and so reach any bucket.
+    pub fn allows_filter(&self, kind: &str) -> bool {
+        *self == UNLIMITED || self.filter_kinds.iter().any(|allowed| allowed == kind)
     }
 
     /// Returns the allowed prefixes of annotation keys; an empty list allows every key.
@@ -120,6 +128,26 @@ pub fn key_prefixes(list: &[String]) -> Result<Vec<String>, String> {
         }
     };
     trim_entries(list).map(read).collect()
+}
+
+/// Reads `--allowed-filter-kinds`.
+///
+/// # Errors
+/// The first entry that is no kind with its group.
+pub fn filter_kinds(list: &[String]) -> Result<Vec<String>, String> {
+    trim_entries(list).map(read_filter_kind).collect()
+}
+
+fn read_filter_kind(entry: &str) -> Result<String, String> {
+    let (kind, group) = entry.split_once('.').unwrap_or_default();
+    let is_kind =
+        kind.starts_with(|c: char| c.is_ascii_uppercase()) && kind.chars().all(|c| c.is_ascii_alphanumeric());
+    if is_kind && check_hostname(group).is_ok() {
+        return Ok(entry.to_owned());
+    }
+    Err(format!(
+        "{entry:?}: write a kind and its group, such as AuthenticationFilter.routewright.dev"
+    ))
 }
 
 #[cfg(test)]
@@ -215,6 +243,14 @@ mod tests {
         }
         for entry in ["*", "/x", "a b", "a/b/c", "a=b"] {
             assert!(key_prefixes(&list(&[entry])).unwrap_err().contains(entry));
+        }
+        for entry in [
+            "Middleware",
+            "middlewares.traefik.io",
+            "traefik.io/Middleware",
+            "*",
+        ] {
+            assert!(filter_kinds(&list(&[entry])).unwrap_err().contains(entry));
         }
         // Blanks around commas and empty entries mean nothing.
         assert_eq!(hostname_suffixes(&list(&[" a.org ", ""])).unwrap(), ["a.org"]);

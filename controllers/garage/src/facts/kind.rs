@@ -12,6 +12,13 @@ pub enum ExposureKind {
 }
 
 impl ExposureKind {
+    pub(crate) fn other(self) -> Self {
+        match self {
+            Self::Ingress => Self::HttpRoute,
+            Self::HttpRoute => Self::Ingress,
+        }
+    }
+
     /// Spelling of the API: `Ingress`, `HTTPRoute`.
     pub fn as_str(self) -> &'static str {
         self.api().kind

@@ -1,5 +1,6 @@
 //! Decides which buckets of a spec the key may use. Reads caches and never calls Garage.
 
+use kube::ResourceExt as _;
 use reconcile_kit::cache::Found;
 use routewright_crds::{
     GarageBucket, GarageKey,
@@ -14,14 +15,15 @@ use super::{
 };
 use crate::{
     admin::{BucketId, Permissions},
-    bucket::{check_alias, ownership::Rivals},
+    bucket::{RESERVATION_ANNOTATION, check_alias, ownership::Rivals, reservation_alias},
     facts::{
         NotReady,
         alias::is_reservation,
         caches::{BUCKETS, Caches},
         grant::Reference,
         reference::{
-            build_grant_reference, cluster_of, cluster_of_key, find_missing_grant, namespace_of, non_empty,
+            build_grant_reference, cluster_of, cluster_of_key, find_missing_grant, name_of, namespace_of,
+            non_empty,
         },
     },
 };
@@ -31,6 +33,13 @@ const MOST_WITNESSES: usize = 8;
 
 pub(super) fn read_bucket_id(bucket: &GarageBucket) -> Option<BucketId> {
     BucketId::parse(bucket.status.as_ref()?.bucket_id.as_deref()?)
+}
+
+/// Whether the object has found its bucket in Garage, and never set out to create one.
+fn is_adopted(bucket: &GarageBucket) -> bool {
+    let (metadata, uid) = (&bucket.metadata, bucket.uid().unwrap_or_default());
+    let own = reservation_alias(namespace_of(metadata), name_of(metadata), &uid);
+    bucket.annotations().get(RESERVATION_ANNOTATION) != Some(&own)
 }
 
 /// The permitted part of `spec.bucketPermissions`.
@@ -93,8 +102,8 @@ impl BucketJudge<'_> {
         Ok(permitted)
     }
 
-    /// Returns buckets that identify the key's Garage: its own, and the oldest of its cluster if their objects are gone. A
-    /// newer one may have been created in a wrong Garage.
+    /// Returns buckets that identify the key's Garage: its own, or else the oldest of its cluster and the adopted ones that
+    /// it names. Any other one may have been created in a wrong Garage.
     pub(super) fn list_witnesses(&self, record: &KeyRecord) -> Vec<BucketId> {
         let (store, recorded) = (self.caches.buckets.store(), &record.managed.buckets);
         let mut witnesses: Vec<_> = recorded.keys().take(MOST_WITNESSES).cloned().collect();
@@ -114,8 +123,26 @@ impl BucketJudge<'_> {
                 .iter()
                 .filter_map(|bucket| Some((&bucket.metadata.creation_timestamp, read_bucket_id(bucket)?)));
             witnesses.extend(dated.min().map(|(_, id)| id));
+            let adopted = buckets
+                .iter()
+                .filter(|bucket| self.names(bucket) && is_adopted(bucket));
+            witnesses.extend(
+                adopted
+                    .filter_map(|bucket| read_bucket_id(bucket))
+                    .take(MOST_WITNESSES),
+            );
         }
         witnesses
+    }
+
+    fn names(&self, bucket: &GarageBucket) -> bool {
+        let entries = self.key.spec.bucket_permissions.iter().flatten();
+        entries
+            .filter_map(|entry| entry.bucket_ref.as_ref())
+            .any(|reference| {
+                resolve_reference(self.key, reference)
+                    == (namespace_of(&bucket.metadata), name_of(&bucket.metadata))
+            })
     }
 
     fn judge_entry(&self, field: &str, entry: &BucketPermission) -> Result<(String, EntryVerdict), NotReady> {

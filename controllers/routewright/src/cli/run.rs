@@ -210,6 +210,16 @@ pub struct RunArgs {
     )]
     pub allowed_label_prefixes: Vec<String>,
 
+    /// Kinds that an ExtensionRef of a website may name, as Kind.group, separated by commas. Empty: none if another limit for
+    /// tenants is set, and otherwise any.
+    #[arg(
+        long,
+        env = "ALLOWED_FILTER_KINDS",
+        value_delimiter = ',',
+        value_name = "KIND"
+    )]
+    pub allowed_filter_kinds: Vec<String>,
+
     /// Name of this Pod; its identity in the election and in events.
     #[arg(long, env = "POD_NAME", hide = true)]
     pub pod_name: Option<String>,
@@ -366,6 +376,10 @@ impl RunArgs {
             label_prefixes: flag(
                 "allowed-label-prefixes",
                 guards::key_prefixes(&self.allowed_label_prefixes),
+            )?,
+            filter_kinds: flag(
+                "allowed-filter-kinds",
+                guards::filter_kinds(&self.allowed_filter_kinds),
             )?,
         })
     }

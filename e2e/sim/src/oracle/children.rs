@@ -92,8 +92,13 @@ fn route_spec(wanted: &Wanted<'_>) -> Value {
         "matches": [{ "path": { "type": "PathPrefix", "value": "/" } }],
         "backendRefs": [reference],
     });
-    if let Some(canonical) = &wanted.rewrite {
-        rule["filters"] = json!([{ "type": "URLRewrite", "urlRewrite": { "hostname": canonical } }]);
+    let rewrite = wanted.rewrite.iter();
+    let rewrite = rewrite.map(|host| json!({ "type": "URLRewrite", "urlRewrite": { "hostname": host } }));
+    let filters: Vec<Value> = rewrite
+        .chain(list(wanted.settings, "/filters").to_vec())
+        .collect();
+    if !filters.is_empty() {
+        rule["filters"] = json!(filters);
     }
     let parents = list(wanted.settings, "/parentRefs").iter();
     let namespace = wanted.bucket.namespace();
@@ -102,7 +107,7 @@ fn route_spec(wanted: &Wanted<'_>) -> Value {
 }
 
 /// A parentRef with group, kind and namespace written out.
-fn normal_parent(parent: &Value, namespace: &str) -> Value {
+pub(super) fn normal_parent(parent: &Value, namespace: &str) -> Value {
     let mut normal = json!({
         "group": at(parent, "/group").as_str().unwrap_or(GATEWAY),
         "kind": text(parent, "/kind").unwrap_or("Gateway"),
@@ -395,7 +400,8 @@ fn is_exposed(world: &World<'_>, child: Object<'_>) -> bool {
         let bucket = world.get(GARAGE, "GarageBucket", child.namespace(), name);
         let bucket = bucket.filter(|bucket| {
             let is_paused = bucket.annotation("routewright.dev/reconcile") == Some("paused");
-            is_running(world, *bucket) && !is_paused && !bucket.is_deleting()
+            let is_selected = text(bucket.status(), "/websiteExposure/type") == Some(child.kind());
+            is_running(world, *bucket) && !is_paused && !bucket.is_deleting() && is_selected
         });
         let condition = bucket.and_then(|bucket| bucket.condition("WebsiteExposed"));
         condition.is_some_and(|condition| text(condition, "/status") == Some("True"))
@@ -440,7 +446,10 @@ fn judge_place(world: &World<'_>, child: Object<'_>, judgement: &mut Judgement) 
         return judgement.skip("exposure: our labels on an object of another owner");
     }
     let suffix = child.name().strip_prefix(&format!("{name}-website"));
-    let is_redirect = |suffix| child.kind() == "HTTPRoute" && super::sites::SUFFIXES.contains(&suffix);
+    let is_redirect = |suffix| {
+        child.kind() == "HTTPRoute"
+            && (super::sites::SUFFIXES.contains(&suffix) || suffix == super::switches::PROBE)
+    };
     judgement.check(
         "exposure.I2",
         child,

@@ -12,6 +12,7 @@ use super::{
     snapshot::{
         Flags, GARAGE, GATEWAY, NETWORKING, Object, World, at, either, list, selects, text, text_map, texts,
     },
+    switches,
 };
 
 /// Field manager of the exposure status.
@@ -297,6 +298,7 @@ fn judge_removed(
     }
     if kind == Kind::HttpRoute {
         sites::judge_routes(world, bucket, None, judgement);
+        switches::judge_probe(bucket, find_probe(world, bucket), &[], judgement);
     }
     let child = own_child(world, bucket, kind);
     // A finalizer of another controller may hold a child that was deleted.
@@ -330,6 +332,20 @@ pub(super) fn own_child<'a>(world: &World<'a>, bucket: Object<'_>, kind: Kind) -
     is_controlled(found, bucket).then_some(found)
 }
 
+/// The child of a bucket that the operator can see, and has not deleted.
+fn find_standing<'a>(world: &World<'a>, flags: &Flags, bucket: Object<'_>, kind: Kind) -> Option<Object<'a>> {
+    own_child(world, bucket, kind).filter(|child| {
+        let is_labelled = child.label("app.kubernetes.io/managed-by") == Some("routewright");
+        kind.is_usable(world, flags) && is_labelled && !child.is_deleting()
+    })
+}
+
+fn find_probe<'a>(world: &World<'a>, bucket: Object<'_>) -> Option<Object<'a>> {
+    let name = child_name(bucket) + switches::PROBE;
+    let found = world.get(GATEWAY, "HTTPRoute", bucket.namespace(), &name);
+    found.filter(|probe| is_controlled(*probe, bucket) && !probe.is_deleting())
+}
+
 pub(super) fn is_controlled(child: Object<'_>, bucket: Object<'_>) -> bool {
     child
         .controller()
@@ -343,8 +359,16 @@ fn judge_selected(
     kind: Kind,
     judgement: &mut Judgement,
 ) {
-    for other in Kind::ALL.into_iter().filter(|other| *other != kind) {
-        judge_removed(world, flags, bucket, other, judgement);
+    for other in Kind::ALL {
+        let standing = find_standing(world, flags, bucket, other);
+        if let Some(child) = standing {
+            switches::judge_protection(bucket, child, judgement);
+        }
+        match standing.filter(|_| switches::awaits_new_kind(bucket)) {
+            _ if other == kind => {}
+            Some(former) => switches::judge_mentioned(bucket, former, judgement),
+            None => judge_removed(world, flags, bucket, other, judgement),
+        }
     }
     if let Some(said) = switched_off(world, flags, kind) {
         // Rows "flag off" and "API not served": the child is untouched.
@@ -366,6 +390,19 @@ fn judge_claimed(world: &World<'_>, flags: &Flags, wanted: &Wanted<'_>, judgemen
         let hostnames: Vec<&str> = rivalry.taken.iter().map(String::as_str).collect();
         let row = Refusal::kept(Said::new("False", "HostnameTaken", &hostnames));
         return judge_refused(world, flags, bucket, wanted.kind, &[row], judgement);
+    }
+    if wanted.kind == Kind::HttpRoute {
+        let route = find_standing(world, flags, bucket, wanted.kind);
+        let awaited = route.map_or_else(Vec::new, |route| switches::list_awaited(bucket, route));
+        switches::judge_probe(bucket, find_probe(world, bucket), &awaited, judgement);
+        if let Some(route) = route.filter(|_| !awaited.is_empty()) {
+            switches::judge_mentioned(bucket, route, judgement);
+            return judge_condition(
+                bucket,
+                &[Said::new("False", "NotReady", &[switches::PROBE])],
+                judgement,
+            );
+        }
     }
     judge_wanted(world, flags, wanted, judgement);
     let condition = bucket.condition(CONDITION).unwrap_or(&Value::Null);
@@ -469,6 +506,7 @@ fn resolve<'a>(
     rows.extend(bad_parents(bucket));
     rows.extend(bad_metadata(bucket, kind));
     rows.extend(bad_backend(bucket, kind));
+    rows.extend(bad_filters(world, flags, bucket, kind));
     if child_name(bucket).len() > 253 {
         rows.push(Refusal::kept(Said::failed(&["name", "253"])));
     }
@@ -533,6 +571,15 @@ fn resolve<'a>(
             Err(NotWanted::Refused(rows))
         }
     }
+}
+
+/// An ExtensionRef lacks consent under a limit, or a private site has lost the whole field.
+fn bad_filters(world: &World<'_>, flags: &Flags, bucket: Object<'_>, kind: Kind) -> Option<Refusal> {
+    let is_private = find_standing(world, flags, bucket, kind)
+        .is_some_and(|child| child.annotation("routewright.dev/fenced-by").is_some());
+    let is_lost = is_private && at(bucket.spec(), "/websiteExposure/gateway/filters").is_null();
+    let is_refused = flags.require_hostname_labels && switches::wants_protection(bucket);
+    (is_lost || is_refused).then(|| Refusal::kept(Said::failed(&["gateway.filters"])))
 }
 
 /// Row "website.enabled not true".

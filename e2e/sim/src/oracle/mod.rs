@@ -25,6 +25,7 @@ mod rivals;
 pub mod rules;
 mod sites;
 pub mod snapshot;
+mod switches;
 #[cfg(test)]
 mod tests;
 pub mod tyk;

@@ -89,12 +89,15 @@ pub(crate) fn judge_routes<'a>(
 
 /// The hostnames and the filter of each route; `null` for one that must not exist.
 fn expect_routes(bucket: Object<'_>, hostnames: &[String]) -> [Value; 2] {
-    let mut to_main = json!({"hostname": hostnames[0], "statusCode": 301});
+    let code = at(bucket.spec(), "/websiteExposure/redirectStatusCode")
+        .as_i64()
+        .unwrap_or(301);
+    let mut to_main = json!({"hostname": hostnames[0], "statusCode": code});
     if expect_url(bucket, hostnames).starts_with("https") {
         to_main["scheme"] = json!("https");
     }
     let redirected = list_redirect_hostnames(bucket);
-    let to_https = json!([hostnames, {"scheme": "https", "statusCode": 301}]);
+    let to_https = json!([hostnames, {"scheme": "https", "statusCode": code}]);
     [
         json!((!redirected.is_empty()).then(|| json!([redirected, to_main]))),
         json!((!list_plain_parents(bucket).is_empty()).then_some(to_https)),

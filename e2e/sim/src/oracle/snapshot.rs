@@ -252,7 +252,9 @@ impl<'a> Object<'a> {
     /// The owner that controls the object, if there is one.
     pub(crate) fn controller(self) -> Option<&'a Value> {
         let owners = list(self.0, "/metadata/ownerReferences").iter();
-        let mut found = owners.filter(|owner| at(owner, "/controller") == &Value::Bool(true));
+        let fence = self.annotation("routewright.dev/fenced-by");
+        let mut found = owners
+            .filter(|owner| owner["controller"] == true || fence.is_some_and(|uid| owner["uid"] == uid));
         found.next()
     }
 

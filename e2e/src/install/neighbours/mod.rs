@@ -127,12 +127,20 @@ impl Platform {
     /// # Errors
     /// When a program cannot be fetched, ends, or does not get ready.
     pub async fn start() -> Result<Self> {
+        Self::start_with(&Prebuilt::open()?.program(GARAGE, "garage")?).await
+    }
+
+    /// The same with another program of Garage.
+    ///
+    /// # Errors
+    /// As for [`start`](Self::start).
+    pub async fn start_with(garage: &Path) -> Result<Self> {
         let prebuilt = Prebuilt::open()?;
         let plane = ControlPlane::start(&prebuilt, KUBERNETES_1_34, &operator::binary()?)?;
         let (network, secret) = (network::start(&plane)?, random_token()?);
         let platform = Self {
             operator: None,
-            garage: start_garage(&plane, &prebuilt.program(GARAGE, "garage")?).await?,
+            garage: start_garage(&plane, garage).await?,
             tyk: start_tyk(&plane, &secret, network)?,
             application: network.port(),
             plane,
@@ -174,10 +182,16 @@ impl Platform {
     /// # Errors
     /// When it cannot be built or started.
     pub fn start_operator(&mut self) -> Result<()> {
-        let (own, mut command) = (
-            Processes::new()?,
-            sh::command(operator::binary()?, FLAGS.split(' ')),
-        );
+        self.start_release(&operator::binary()?)
+    }
+
+    /// Starts this program in place of the running operator.
+    ///
+    /// # Errors
+    /// When it cannot be started.
+    pub fn start_release(&mut self, program: &Path) -> Result<()> {
+        self.stop_operator();
+        let (own, mut command) = (Processes::new()?, sh::command(program, FLAGS.split(' ')));
         own.start("routewright", command.env("KUBECONFIG", &self.plane.kubeconfig))?;
         self.operator = Some(own);
         Ok(())

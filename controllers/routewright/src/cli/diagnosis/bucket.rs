@@ -5,7 +5,7 @@ use routewright_garage::{
     bucket::QuotaState,
     exposure::{
         condition::CONDITION,
-        redirects::{HOSTS_SUFFIX, HTTPS_SUFFIX},
+        redirects::{HOSTS_SUFFIX, HTTPS_SUFFIX, PROBE_SUFFIX},
     },
 };
 use routewright_tyk::objects::Key;
@@ -186,6 +186,7 @@ fn follow_child<'a>(chain: &mut Chain<'a>, bucket: &'a Value) {
         for (suffix, field) in [
             (HOSTS_SUFFIX, "redirectHostnames"),
             (HTTPS_SUFFIX, "gateway.httpsRedirect"),
+            (PROBE_SUFFIX, "gateway"),
         ] {
             let key = Key::new(&key.namespace, format!("{}{suffix}", key.name));
             if !bucket.at("spec.websiteExposure").at(field).is_null()

@@ -120,7 +120,10 @@ fn add_unserved_hostnames(
         return;
     }
     let asked = chain.request.clone();
-    let scheme = asked.as_ref().and_then(|request| request.scheme.as_deref());
+    let scheme = match &asked {
+        Some(request) => request.scheme.as_deref(),
+        None => needs_https(route, entrances, content).then_some("https"),
+    };
     let hostnames: Vec<&str> = match &asked {
         Some(request) => vec![&request.host],
         None => route
@@ -147,6 +150,18 @@ fn add_unserved_hostnames(
             );
         }
     }
+}
+
+/// Whether the route redirects other hostnames of a website whose Gateway ends TLS. Visitors then come by HTTPS too.
+fn needs_https(route: &Value, entrances: &[Entrance<'_>], content: Content) -> bool {
+    let redirect = route
+        .pointer("/spec/rules/0/filters/0/requestRedirect")
+        .unwrap_or_default();
+    let mut listeners = entrances.iter().flat_map(|entrance| &entrance.listeners);
+    matches!(content, Content::Website)
+        && redirect.text("scheme") == "https"
+        && !redirect.text("hostname").is_empty()
+        && listeners.any(|listener| listener.text("protocol") == "HTTPS")
 }
 
 /// Visits the route, and says so if no request can be sent.

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use kube::ResourceExt;
 use reconcile_kit::{
-    Child, ChildPlan, ChildState, Children, Desired, Report, Verdict,
+    Child, ChildPlan, ChildState, Children, Desired, ErrorClass, Report, Verdict,
     children::{Ownership, state::SettledChild},
 };
 use routewright_crds::{GROUP, GarageCluster, PREFIX};
@@ -16,6 +16,7 @@ use routewright_garage::{
     exposure::{
         ExposureKind,
         class::{CLASS_ANNOTATION, IngressClasses, KnownClass},
+        filters::check_adoption,
         lookup::ExposureFacts,
         plan::{ExposurePlan, Reach, plan},
         selection::Selection,
@@ -53,7 +54,7 @@ pub(super) struct Exposed {
     bucket: Bucket,
     kind: ExposureKind,
     finding: Option<ExposurePlan>,
-    /// The wanted children that belong to another owner.
+    /// The wanted children that belong to another owner, or cannot be adopted yet.
     foreign: Vec<SettledChild>,
 }
 
@@ -206,12 +207,12 @@ impl Buckets {
         };
         for one in planned.children {
             let ChildPlan::Want(desired) = one else { continue };
-            match facts.find_foreign_owner(*kind, &desired, bucket) {
-                Some(owner) => exposed.foreign.push(SettledChild {
+            match facts.find_obstacle(*kind, &desired, bucket) {
+                Some(state) => exposed.foreign.push(SettledChild {
                     kind: desired.kind,
                     namespace: desired.namespace,
                     name: desired.name,
-                    state: ChildState::Foreign { owner },
+                    state,
                     live: None,
                 }),
                 None => {
@@ -325,12 +326,19 @@ struct Manifests {
 }
 
 impl Manifests {
-    /// Names the owner of an existing object that the bucket neither controls nor may adopt.
-    fn find_foreign_owner(&self, kind: ExposureKind, desired: &Desired, bucket: &Bucket) -> Option<String> {
+    /// Returns the state of an existing object that the bucket neither controls nor may adopt.
+    fn find_obstacle(&self, kind: ExposureKind, desired: &Desired, bucket: &Bucket) -> Option<ChildState> {
         let live = self.child(kind, &desired.namespace, &desired.name)?;
         match Ownership::of(&live, &bucket.uid().unwrap_or_default(), PREFIX) {
-            Ownership::Ours | Ownership::Adoptable => None,
-            Ownership::Foreign(owner) => Some(owner),
+            Ownership::Ours => None,
+            Ownership::Adoptable => check_adoption(desired, &live).err().map(|why| {
+                let text = format!(
+                    "HTTPRoute {}/{} is not adopted yet: {why}",
+                    desired.namespace, desired.name
+                );
+                ChildState::Failed(ErrorClass::Invalid, text)
+            }),
+            Ownership::Foreign(owner) => Some(ChildState::Foreign { owner }),
         }
     }
 }

@@ -32,7 +32,7 @@ use super::{
     rules::{check_limits, check_metadata, check_rules, find_missing_ports},
 };
 use crate::cli::{
-    nearest::{find_nearest, measure_typo},
+    nearest::{find_meant, find_nearest, measure_typo},
     snapshot::{Fields, ObjectKind, kinds},
 };
 
@@ -257,6 +257,8 @@ impl KnownKind {
         };
         let declared = schema.at("properties");
         let is_open = self.rules.is_some() && *schema.at("x-kubernetes-preserve-unknown-fields") == true;
+        // Other operators have many more fields in the other open kinds.
+        let has_all_fields = [kinds::BUCKET.name, kinds::KEY.name].contains(&self.kind.name);
         let mut misspelt = Vec::new();
         for (name, field) in given {
             if let Some(of) = declared.get(name).or(schema.get("additionalProperties")) {
@@ -267,7 +269,12 @@ impl KnownKind {
                 continue;
             };
             let unused = names.keys().filter(|known| !given.contains_key(*known));
-            match (find_nearest(name, unused.map(String::as_str)), is_open) {
+            let meant = if has_all_fields {
+                find_meant(name, unused.map(String::as_str))
+            } else {
+                find_nearest(name, unused.map(String::as_str))
+            };
+            match (meant, is_open) {
                 (Some(meant), true) => {
                     found.has_misspelling = true;
                     found.ignored.push(format!(
@@ -281,8 +288,7 @@ impl KnownKind {
                         .faults
                         .push(format!("{}: is unknown; did you mean {meant}?", below(name)));
                 }
-                // Other operators have many more fields in the other open kinds.
-                (None, true) if [kinds::BUCKET.name, kinds::KEY.name].contains(&self.kind.name) => {
+                (None, true) if has_all_fields => {
                     found
                         .ignored
                         .push(format!("{}: is unknown, and has no effect", below(name)));

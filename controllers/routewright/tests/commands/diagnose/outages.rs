@@ -322,6 +322,31 @@ async fn each_hostname_of_a_website_needs_a_listener() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_hostname_that_redirects_to_https_needs_an_https_listener_too() {
+    let terminal = build_healthy_cluster().await;
+    let server = &terminal.server;
+    let plain = json!({"name": "web", "protocol": "HTTP", "port": serve_status(301).await});
+    let redirect = json!({"type": "RequestRedirect", "requestRedirect": {"scheme": "https", "hostname": "www.example.net"}});
+    let spec = json!({"hostnames": ["example.net"], "rules": [{"filters": [redirect]}]});
+    let mut status = server.edit("HTTPRoute", "shop", "r1", json!({"spec": spec}))["status"].take();
+    status["parents"][0]["conditions"][0]["observedGeneration"] = json!(2);
+    server.set_status("HTTPRoute", "shop", "r1", status);
+    let mut status = server.get("GarageBucket", "shop", "site").unwrap()["status"].take();
+    status["websiteExposure"] = json!({"type": "HTTPRoute", "name": "r1"});
+    server.set_status("GarageBucket", "shop", "site", status);
+
+    // A load balancer may end TLS.
+    set_listeners(&terminal, json!([plain]));
+    terminal.run(BUCKET).await.has(0, &["Every link holds"]);
+    let secure = json!({"name": "secure", "protocol": "HTTPS", "port": 443, "hostname": "*.example.net"});
+    set_listeners(&terminal, json!([plain, secure]));
+    terminal
+        .run(BUCKET)
+        .await
+        .has(1, &["Hostname example.net: NoListener", "covers it with https"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_website_needs_a_port_of_its_service_that_asks_for_no_credentials() {
     let terminal = build_healthy_cluster().await;
     let expose = async |port: Value, status: u16| {

@@ -13,15 +13,20 @@ const REVERTED: [&str; 1] = ["APPLY ingresses blog-website -> 200"];
 async fn a_switch_of_kind_is_one_delete_and_one_creation() {
     let mut story = Story::exposed(by_ingress()).await;
     story.edit(json!({"spec": {"websiteExposure": {"ingress": null, "gateway": by_route()["gateway"]}}}));
-    let mut expected = ROUTE_CREATED.to_vec();
-    expected.insert(2, "DELETE ingresses blog-website -> 200");
-    expected.sort_unstable();
+    assert_eq!(story.settle().await, ROUTE_CREATED);
+    story.gateway_says("True");
+    let expected = [
+        "APPLY garagebuckets/status blog -> 200",
+        "DELETE ingresses blog-website -> 200",
+        "EVENT Normal Exposed",
+    ];
     assert_eq!(story.settle_sorted().await, expected);
     assert!(story.ingress().is_none());
     assert_eq!(story.block()["type"], "HTTPRoute");
 
     story.edit(json!({"spec": {"websiteExposure": {"gateway": null, "ingress": {}}}}));
-    let mut expected = INGRESS_CREATED.to_vec();
+    // The reason of the condition stays, so there is no event.
+    let mut expected = INGRESS_CREATED[..2].to_vec();
     expected.push("DELETE httproutes blog-website -> 200");
     expected.sort_unstable();
     assert_eq!(story.settle_sorted().await, expected);
@@ -33,11 +38,12 @@ async fn a_removal_that_fails_holds_nobody_up_and_is_told() {
     let mut story = Story::exposed(by_ingress()).await;
     let denied = story.server.deny(OPERATOR, "delete", "ingresses");
     story.edit(json!({"spec": {"websiteExposure": {"ingress": null, "gateway": by_route()["gateway"]}}}));
+    story.settle().await;
+    story.gateway_says("True");
     let expected = [
         "APPLY garagebuckets/status blog -> 200",
-        "APPLY httproutes blog-website -> 201",
         "DELETE ingresses blog-website -> 403",
-        "EVENT Normal NotReady",
+        "EVENT Normal Exposed",
         "EVENT Warning CleanupFailed",
     ];
     let mut calls = story.settle_sorted().await;

@@ -263,14 +263,13 @@ async fn a_new_exposure_says_what_is_wrong_with_its_cluster_step_by_step() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_switch_during_an_outage_does_not_go_on_praising_what_was_removed() {
+async fn a_switch_during_an_outage_keeps_the_old_child_and_does_not_praise_the_new_one() {
     let mut story = Story::exposed(by_ingress()).await;
     story.phase("Pending");
     story.settle().await;
     story.edit(json!({"spec": {"websiteExposure": {"ingress": null, "gateway": by_route()["gateway"]}}}));
     let expected = [
         "APPLY garagebuckets/status blog -> 200",
-        "DELETE ingresses blog-website -> 200",
         "EVENT Normal ReconcileFailed",
     ];
     assert_eq!(story.settle_sorted().await, expected);

@@ -438,9 +438,9 @@ async fn answers_that_are_lost_after_the_write_do_no_harm() {
                 json!({"spec": {"websiteExposure": {"ingress": null, "gateway": by_route()["gateway"]}}}),
             );
             story.pass(Duration::from_secs(300)).await;
-            assert!(story.ingress().is_none() && story.route().is_some(), "{case}");
             story.gateway_says("True");
-            story.settle().await;
+            story.pass(Duration::from_secs(300)).await;
+            assert!(story.ingress().is_none() && story.route().is_some(), "{case}");
             assert_eq!(story.says(), "True/Exposed: HTTPRoute web/blog-website", "{case}");
             story.server.unfault(rule);
             assert_eq!(story.restart(&both()).await, NOTHING, "{case}");

@@ -90,6 +90,9 @@ async fn a_child_whose_flag_went_off_stays_and_is_named_once_when_it_is_not_want
             assert_eq!(left_behind(&story).len(), 1, "{case}: once");
 
             // The flag comes back: what is not wanted goes.
+            if switched && kind == "Ingress" {
+                story.gateway_says("True");
+            }
             let calls = story.restart(&both()).await;
             assert!(
                 calls.iter().any(|line| line.starts_with("DELETE ")),

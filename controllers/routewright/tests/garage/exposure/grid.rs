@@ -83,7 +83,7 @@ async fn every_cell_at_the_start() {
     assert_eq!(cells, 40);
 }
 
-/// From every selection to every other: what was there goes, what is wanted comes, and one write of status tells of it.
+/// From every selection to every other: what is wanted comes, what it has replaced goes, and one write of status tells of it.
 #[tokio::test(start_paused = true)]
 async fn every_change_of_what_is_selected() {
     for from in SELECTIONS {
@@ -99,7 +99,8 @@ async fn every_change_of_what_is_selected() {
             let calls = story.settle_sorted().await;
             let (says, child) = expected(to, true, true, true);
             assert_eq!(story.says().split(':').next(), Some(says), "{from} → {to}");
-            let keeps_old = matches!(to, "both" | "neither");
+            // No Gateway accepts the route in this story.
+            let keeps_old = matches!(to, "both" | "neither" | "gateway");
             for (kind, here, was) in [
                 ("Ingress", story.ingress().is_some(), from == "ingress"),
                 ("HTTPRoute", story.route().is_some(), from == "gateway"),

@@ -4,6 +4,7 @@ use routewright::app::Options;
 use routewright_garage::facts::guards::Guards;
 use serde_json::{Value, json};
 
+use super::switches::{accept, list_routes};
 use crate::support::*;
 
 const HOSTS: &str = "blog-website-hosts";
@@ -14,24 +15,6 @@ fn whole_site() -> Value {
         "parentRefs": [{"name": "public", "sectionName": "https"}],
         "httpsRedirect": {"parentRefs": [{"name": "public", "sectionName": "http"}]},
     }})
-}
-
-fn list_routes(story: &Story) -> Vec<Value> {
-    let routes = story.server.list("HTTPRoute", "web");
-    routes
-        .iter()
-        .map(|route| route["metadata"]["name"].clone())
-        .collect()
-}
-
-async fn accept(story: &mut Story, name: &str) {
-    let route = story.server.get("HTTPRoute", "web", name).unwrap();
-    let good = [("Accepted", "True"), ("ResolvedRefs", "True")];
-    let parent = story.parent(route["spec"]["parentRefs"][0].clone(), &good);
-    story
-        .server
-        .set_status("HTTPRoute", "web", name, json!({"parents": [parent]}));
-    story.settle().await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -217,4 +200,18 @@ async fn a_hostname_that_an_older_bucket_redirects_is_reported_as_shared() {
         message.contains("shop.test is also exposed by GarageBucket web/blog"),
         "{message}"
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn both_redirects_take_the_status_code_of_the_spec() {
+    let mut exposure = whole_site();
+    exposure["redirectStatusCode"] = json!(302);
+    let story = Story::exposed(exposure).await;
+    for name in [HOSTS, HTTPS] {
+        let route = story.server.get("HTTPRoute", "web", name).unwrap();
+        assert_eq!(
+            route["spec"]["rules"][0]["filters"][0]["requestRedirect"]["statusCode"],
+            302
+        );
+    }
 }

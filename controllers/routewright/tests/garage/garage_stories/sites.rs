@@ -221,3 +221,72 @@ async fn a_full_quota_an_unreachable_garage_and_a_lost_bucket_reach_the_gauges()
     world.garage.lose(&id);
     expect(&mut story, r#"garage_buckets{reason="BucketLost"}"#).await;
 }
+
+/// Replaces the whole object but for its status, as `kubectl replace` and Argo CD's `Replace=true` do.
+async fn replace(story: &mut Story, object: &Value) {
+    story.server.update(object.clone());
+    story.settle().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replaced_object_keeps_the_settings_of_its_adoption() {
+    let world = World::new();
+    let object = create_legacy(&world).await;
+    let expected = held(&world);
+    let mut story = world.story([token(TOKEN), handle(), object.clone()]).await;
+    let annotations = story.bucket()["metadata"]["annotations"].clone();
+    for is_running in [true, false] {
+        if !is_running {
+            story.stop().await;
+        }
+        replace(&mut story, &object).await;
+        story.restart(&flags()).await;
+        assert_eq!(held(&world), expected);
+        assert_eq!(story.bucket()["metadata"]["annotations"], annotations);
+        assert!(ready(&story).starts_with("True/"), "{}", ready(&story));
+    }
+
+    // The removal of that one annotation is a choice.
+    story.edit(json!({"metadata": {"annotations": {KEPT_ANNOTATION: null}}}));
+    story.settle().await;
+    assert_eq!(held(&world)["website"], Value::Null);
+    assert_eq!(story.bucket()["status"]["records"], Value::Null);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replacement_frees_the_old_alias_and_removes_the_rules_that_it_drops() {
+    let world = World::new();
+    let mut story = world.ready(with_rules()).await;
+    replace(&mut story, &blog_with(json!({"globalAlias": "manual"}))).await;
+    assert_eq!(world.buckets().await, [["manual"]]);
+    assert_eq!(held(&world)["website"]["routingRules"], Value::Null);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replacement_forgets_no_alias_that_the_website_still_holds() {
+    let (world, server) = (World::new(), server(true));
+    let site = |alias: &str| {
+        let exposure = json!({"ingress": {}, "backendRef": {"name": "garage"}});
+        blog_with(json!({"globalAlias": alias, "websiteExposure": exposure}))
+    };
+    for object in [token(TOKEN), handle(), site("one")] {
+        put(&server, object);
+    }
+    let mut options = flags();
+    options.enable_ingress = true;
+    let mut story = Story::beside(server, &options, Some(world.access())).await;
+    for alias in ["two", "three"] {
+        replace(&mut story, &site(alias)).await;
+    }
+    assert_eq!(world.buckets().await, [["one", "three", "two"]]);
+    after(&mut story, 200).await;
+    assert_eq!(world.buckets().await, [["three"]]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_index_document_with_a_leading_slash_means_the_key_without_it() {
+    let world = World::new();
+    let website = json!({"enabled": true, "indexDocument": "/home.html"});
+    world.ready(blog_with(json!({"website": website}))).await;
+    assert_eq!(held(&world)["website"]["indexDocument"], "home.html");
+}

@@ -467,3 +467,54 @@ async fn a_restore_without_consent_warns_of_the_newer_key_that_it_leaves() {
         assert!(keys.story.metrics().contains("garage_keys_left_total 1\n"));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_restore_by_alias_names_a_reservation_unless_the_backup_has_it() {
+    let reservation = format!("garage-rsv-{}", "a".repeat(32));
+    let mut keys = Keys::begin().await;
+    keys.story.stop().await;
+    keys.world
+        .garage
+        .add_alias(&keys.blog, &reservation)
+        .await
+        .unwrap();
+    let server = &keys.story.server;
+    server.edit_and_delete(
+        "GarageBucket",
+        "web",
+        "blog",
+        json!({"metadata": {"finalizers": null}}),
+    );
+    let consent = json!({"metadata": {"annotations": {"routewright.dev/restore-buckets": "web/blog"}}});
+    server.edit("GarageCluster", "web", "garage", consent);
+    put(server, blog());
+    keys.story.restart(&key_flags()).await;
+    let says = ready(&keys.story);
+    assert!(
+        says.ends_with(&format!("remove the reservation alias {reservation} in Garage")),
+        "{says}"
+    );
+
+    let record = json!({"garage.rajsingh.info/bucket-reservation-alias": reservation});
+    keys.story.edit(json!({"metadata": {"annotations": record}}));
+    after(&mut keys.story, 5).await;
+    assert!(ready(&keys.story).starts_with("True/"), "{}", ready(&keys.story));
+    assert_eq!(keys.world.buckets().await, [["blog"]]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_adopted_bucket_of_a_restored_key_identifies_the_garage_although_the_oldest_is_lost() {
+    let mut keys = Keys::begin().await;
+    let id = keys.world.garage.create_bucket("data").await.unwrap().id;
+    let mut data = blog_with(json!({"bucketId": id.as_str()}));
+    data["metadata"]["name"] = json!("data");
+    after(&mut keys.story, 5).await;
+    let spec = entries(json!({"bucketRef": {"name": "data"}, "read": true}));
+    keys.add([data, key(spec)]).await;
+    let (first, backup) = (keys.published("web"), keys.lose("web").await);
+    keys.send(KeyRequest::Delete(first.id.clone())).await;
+    keys.world.garage.lose(&keys.blog);
+    keys.restore(&backup, false, WithoutOwner).await;
+    after(&mut keys.story, 700).await;
+    keys.assert_reason("web", "KeyReady");
+}

@@ -1,5 +1,7 @@
 //! The manual's page on a real site, on the cluster of `cargo demo --keep`: Garage, Traefik, rclone and curl.
 
+mod recipes;
+
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;

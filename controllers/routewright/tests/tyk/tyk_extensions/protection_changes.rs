@@ -175,6 +175,47 @@ fn a_rule_that_the_regular_expression_of_an_older_route_hides_does_not_claim_to_
 }
 
 #[test]
+fn an_expression_for_any_case_does_not_claim_to_protect_the_paths_of_a_longer_prefix() {
+    on_each_tyk(&json!({}), |site| {
+        site.server
+            .create(build_filter("shop/keys", yaml("{apiKey: {}}")));
+        let by_pattern = |pattern: &str| {
+            let mut rules = build_filtered("keys");
+            rules[0]["matches"] = json!([{"path": {"type": "RegularExpression", "value": pattern}}]);
+            rules
+        };
+        let await_status =
+            |status| await_text(status, || site.get_path("/app/admin", &[]).status.to_string());
+        site.add_rules("admin", by_pattern("(?i)/app/admin.*"));
+        site.await_condition("admin", DEMANDS, "Enforced");
+        await_status("401");
+
+        site.add_rules("open", build_rules(&["/app"]));
+        site.await_condition("admin", DEMANDS, "Outranked");
+        site.await_condition(
+            "admin",
+            "PartiallyInvalid",
+            "UnsupportedValue: Dropped Rule 0: spec.rules[0].matches[0].path: host shop.test: the prefix /app of HTTPRoute shop/open",
+        );
+        await_status("200");
+        site.server.delete("HTTPRoute", "shop", "open");
+        site.await_condition("admin", DEMANDS, "Enforced");
+
+        // The same holds within one route, and the remedy works.
+        for (pattern, verdict, status) in [
+            ("(?i)/app/admin.*", "Outranked", "200"),
+            ("/app/admin.*", "Enforced", "401"),
+        ] {
+            let rules = json!([build_rules(&["/app"])[0], by_pattern(pattern)[0]]);
+            site.server
+                .edit("HTTPRoute", "shop", "admin", json!({"spec": {"rules": rules}}));
+            site.await_condition("admin", DEMANDS, verdict);
+            await_status(status);
+        }
+    });
+}
+
+#[test]
 fn a_rule_switches_between_filters_without_rejecting_a_valid_token() {
     let issuer = Issuer::new();
     let token = issuer.sign("{}");

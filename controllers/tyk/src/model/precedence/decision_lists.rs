@@ -11,7 +11,10 @@ use std::{
 use super::{claims::Claimant, place::Place};
 use crate::{
     model::common::maps::set_entry,
-    objects::{Key, pattern::PathPattern},
+    objects::{
+        Key,
+        pattern::{Beginning, PathPattern},
+    },
     verdict::ranked::{Branch, PathKind, RequestCheck, count_segments},
 };
 
@@ -77,6 +80,18 @@ impl Contribution {
     /// Returns the regular expression of a match that has a selector for that expression alone, above the place's other APIs.
     pub(in crate::model) fn find_confinement(&self) -> Option<&PathPattern> {
         self.pattern.as_deref().filter(|pattern| pattern.listen.is_some())
+    }
+
+    /// Lists the prefixes that take the requests of an expression for any case, as its author spells them.
+    pub(in crate::model) fn list_hiding_places(&self) -> Vec<Place> {
+        let pattern = self
+            .pattern
+            .as_ref()
+            .filter(|pattern| pattern.beginning.is_empty());
+        pattern.map_or_else(Vec::new, |pattern| {
+            self.place
+                .list_prefixes_above(&Beginning::of(&pattern.regex).text)
+        })
     }
 
     fn age(&self) -> (&Claimant, (usize, usize)) {
@@ -202,6 +217,9 @@ impl Decisions {
                     .flatten()
                     .cloned(),
             );
+            let root = place.to_root();
+            let hidden = (self.list_admitted(&root)).filter(|one| one.list_hiding_places().contains(place));
+            affected.extend(hidden.map(|one| one.claimant.route.clone()));
         }
         affected
     }

@@ -66,6 +66,19 @@ impl Place {
         places
     }
 
+    /// Lists the prefixes that outrank an expression of this place for the paths that begin with `text`. An expression for any
+    /// case has no literal folder, so it stands at `/`.
+    pub(in crate::model) fn list_prefixes_above(&self, text: &str) -> Vec<Self> {
+        let mut places = self.with_path(text, PathKind::Prefix).list_enclosing();
+        places.retain(|place| place.path.len() > self.path.len());
+        places
+    }
+
+    /// Returns the prefix `/` of the same host.
+    pub(in crate::model) fn to_root(&self) -> Self {
+        self.with_path("/", PathKind::Prefix)
+    }
+
     /// Whether this place takes all paths of `other`. Ignores hosts.
     pub(in crate::model) fn encloses(&self, other: &Self) -> bool {
         match self.kind {

@@ -1,4 +1,4 @@
-//! Finds the matches that get no request, because an earlier regular expression of their folder takes them all.
+//! Finds the matches that get no request, because an earlier regular expression of their folder takes them all, or a prefix does.
 
 use crate::{
     model::precedence::decision_lists::{Contribution, Decisions},
@@ -41,7 +41,7 @@ pub(super) fn list_hidden(route: &HttpRoute, is_served: impl Fn(usize) -> bool) 
             hidden.extend(wider.map(|(other, ..)| {
                 let why = format!(
                     "spec.rules[{index}].matches[{at}].path: gets no request, because the regular expression of \
-                     spec.rules[{other}] comes first and takes them all; move this rule before that one, or use PathPrefix"
+                     spec.rules[{other}] comes first and takes them all; move this rule before that one, or use PathPrefix in both"
                 );
                 (index, why)
             }));
@@ -55,8 +55,31 @@ pub(super) fn list_hidden(route: &HttpRoute, is_served: impl Fn(usize) -> bool) 
     hidden
 }
 
+/// Says who takes the requests of a regular expression, and the remedy.
+pub(super) fn describe_hiding(own: &Contribution, decisions: &Decisions) -> Option<String> {
+    if let Some(prefix) = find_hiding_prefix(own, decisions) {
+        return Some(format!(
+            "the prefix {} of {} takes its requests, because an expression with (?i) ranks like the prefix /; remove (?i), or use \
+             PathPrefix here",
+            prefix.place.path,
+            prefix.claimant.route.route_title()
+        ));
+    }
+    Some(format!(
+        "every request is served by {}, whose wider regular expression comes first; use PathPrefix in both rules, or put both \
+         into one route with this rule first",
+        find_hiding_route(own, decisions)?.route_title()
+    ))
+}
+
+fn find_hiding_prefix<'a>(own: &Contribution, decisions: &'a Decisions) -> Option<&'a Contribution> {
+    let places = own.list_hiding_places();
+    let mut above = (places.iter()).flat_map(|place| decisions.list_by_precedence(place, &own.claimant));
+    above.find(|one| one.specificity == (false, false, 0, 0))
+}
+
 /// Returns another route whose regular expression comes before that of `own` at its place, and takes all of its requests.
-pub(super) fn find_hiding_route<'a>(own: &Contribution, decisions: &'a Decisions) -> Option<&'a Key> {
+fn find_hiding_route<'a>(own: &Contribution, decisions: &'a Decisions) -> Option<&'a Key> {
     let beginning = Beginning::of(&own.pattern.as_ref()?.regex);
     let ranked = decisions
         .list_by_precedence(&own.place, &own.claimant)

@@ -7,7 +7,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use reconcile_kit::Condition;
 
-use super::{hidden_matches::find_hiding_route, leaves::derive_plan, public_leaf};
+use super::{hidden_matches::describe_hiding, leaves::derive_plan, public_leaf};
 use crate::{
     access::demands::{AUTHENTICATION, OutrankedRules},
     model::{
@@ -135,7 +135,7 @@ fn report_crowded(verdict: &mut RouteVerdict, crowded: &BTreeSet<(usize, usize, 
     }
 }
 
-/// Reports the matches that a regular expression of another route hides. Their protection then applies to no request.
+/// Reports the matches that a prefix, or a regular expression of another route, hides. Their protection then applies to no request.
 fn report_hidden(verdict: &mut RouteVerdict, offers: &[Offer], decisions: &Decisions) {
     if offers.iter().all(|offer| offer.contribution.pattern.is_none()) {
         return;
@@ -151,16 +151,14 @@ fn report_hidden(verdict: &mut RouteVerdict, offers: &[Offer], decisions: &Decis
                 offer.front.as_ref().and_then(|front| front.host.as_deref()),
             );
             let (rule, at) = own.position;
-            let Some(other) = find_hiding_route(own, decisions).filter(|_| decisions.is_admitted(own)) else {
+            let Some(why) = describe_hiding(own, decisions).filter(|_| decisions.is_admitted(own)) else {
                 rules.serving.insert(rule);
                 continue;
             };
             rules.losing.insert(rule);
             hidden.insert(format!(
-                "Dropped Rule {rule}: spec.rules[{rule}].matches[{at}].path: {}: every request is served by {}, whose wider \
-                 regular expression comes first; use PathPrefix in one of the two rules, or put both into one route with this rule first",
-                messages::host(host),
-                other.route_title()
+                "Dropped Rule {rule}: spec.rules[{rule}].matches[{at}].path: {}: {why}",
+                messages::host(host)
             ));
         }
         add_dropped(parent, messages::list(hidden));

@@ -396,6 +396,8 @@ pub fn classify_status(status: &Status) -> ErrorClass {
         (403, _) => ErrorClass::Forbidden,
         (429, _) => ErrorClass::RateLimited(retry_after(status)),
         (500, "") if is_undeclared_field(status) => ErrorClass::Invalid,
+        // A value that only the Go type refuses, such as a quantity.
+        (500, _) if status.message.contains("unable to convert unstructured object") => ErrorClass::Invalid,
         (504, "Timeout") => ErrorClass::Timeout,
         _ => ErrorClass::Transient,
     }

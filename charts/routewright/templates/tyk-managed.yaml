@@ -8,8 +8,9 @@
 {{- $context := dict "apiVersion" "tyk.tyk.io/v1alpha1" "kind" "OperatorContext" "metadata" $metadata "spec" (dict "managed" dict) }}
 {{- if and .Values.tyk.managed.enabled .Values.tyk.managed.className }}
 {{- $settings := deepCopy .Values.tyk.managed.settings }}
-{{- with .Values.tyk.managed.replicas }}
-{{- $_ := set $settings "replicas" . }}
+{{- /* The default of tyk.managed.replicas must not hide a number in the settings. */}}
+{{- if and .Values.tyk.managed.replicas (not (and (hasKey $settings "replicas") (eq (int .Values.tyk.managed.replicas) 2))) }}
+{{- $_ := set $settings "replicas" .Values.tyk.managed.replicas }}
 {{- end }}
 {{- with .Values.tyk.managed.otlpEndpoint }}
 {{- $_ := set $settings "telemetry" (mergeOverwrite (default dict $settings.telemetry) (dict "endpoint" .)) }}

@@ -173,7 +173,7 @@
     tyk.managed.gatewayNamespaces: {set: [a, b], at: [GatewayClass/metadata/annotations], has: {routewright.dev/gateway-namespaces: "a,b"}}
     tyk.managed.replicas: {set: 5, at: [OperatorContext/spec/managed/replicas]}
     tyk.managed.otlpEndpoint: {set: "http://collector.obs:4318", at: [OperatorContext/spec/managed/telemetry/endpoint]}
-    tyk.managed.settings: {set: {serviceType: NodePort}, at: [OperatorContext/spec/managed]}
+    tyk.managed.settings: {set: {serviceType: NodePort, replicas: 0}, at: [OperatorContext/spec/managed]}
 
 # Of these settings, only the misspelt ones are reported.
 - base: {tyk: {managed: {enabled: true}}}

@@ -14,6 +14,9 @@ const FURTHER_PODS: Duration = Duration::from_secs(60);
 /// A longer wait is a fault, such as a cluster without load balancers.
 const LONGEST_START: Duration = Duration::from_secs(300);
 
+/// How long after its creation a class may still lack its context.
+const LATE_CONTEXT: Duration = Duration::from_secs(60);
+
 /// The outcome that makes the events of a report Normal ones.
 pub(super) const STARTING: Outcome = Outcome::Waiting {
     reason: "data-plane",
@@ -65,6 +68,38 @@ pub(super) fn await_start(report: &mut Report, live: &[LiveCondition], now: Time
                 reason: wait.reason.into(),
                 message: format!("for over five minutes: {}", wait.message),
             }),
+        }
+    }
+}
+
+/// Adjusts the report of a class. Helm creates the context of a first install only after the class.
+pub(super) fn await_context(report: &mut Report, created: Option<Timestamp>, now: Timestamp) {
+    let age = created.and_then(|created| Duration::try_from(now.duration_since(created)).ok());
+    let mut conditions = report.conditions.iter();
+    if age.is_some_and(|age| age < LATE_CONTEXT) && conditions.any(|one| one.reason == "InvalidParameters") {
+        report.outcome = STARTING;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_new_class_waits_for_its_context_without_a_warning() {
+        for (age, reason, outcome) in [
+            (5, "InvalidParameters", STARTING),
+            (61, "InvalidParameters", Outcome::Done),
+            (5, "UnsupportedVersion", Outcome::Done),
+        ] {
+            let mut report =
+                Report::new(Outcome::Done).condition(Condition::new("Accepted", false, reason, ""));
+            await_context(
+                &mut report,
+                Some(Timestamp::UNIX_EPOCH),
+                Timestamp::from_second(age).unwrap(),
+            );
+            assert_eq!(report.outcome, outcome, "{age} {reason}");
         }
     }
 }

@@ -212,11 +212,30 @@ impl ContainerSettings {
     fn read(at: Field<'_>) -> Self {
         let resources = at.field("resources");
         resources.forbid_unknown(&["requests", "limits"]);
+        for (_, amounts) in resources.entries() {
+            for (_, amount) in amounts.entries().filter(|(_, amount)| !is_quantity(amount.value)) {
+                amount.refuse(
+                    "is no quantity; write a number with a unit of Kubernetes, such as 500m, 512Mi or 1Gi",
+                );
+            }
+        }
         Self {
             image: non_empty(at.field("image").decode()),
             resources: (resources.is_set() && !resources.has_problems()).then(|| resources.value.clone()),
         }
     }
+}
+
+/// The API server answers any other value with an internal error that names no field.
+fn is_quantity(value: &Value) -> bool {
+    const UNITS: [&str; 16] = [
+        "", "n", "u", "m", "k", "M", "G", "T", "P", "E", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei",
+    ];
+    let Some(text) = value.as_str().map(str::trim) else {
+        return value.is_number() || value.is_null();
+    };
+    let mut numbers = UNITS.iter().filter_map(|unit| text.strip_suffix(unit));
+    numbers.any(|number| number.parse::<f64>().is_ok_and(f64::is_finite))
 }
 
 fn read_switch(at: Field<'_>) -> Option<bool> {

@@ -30,7 +30,11 @@ impl GatewayContexts<'_> {
     }
 
     fn has_memory_limit(&self) -> bool {
-        !self.read("resources").at("limits.memory").is_null()
+        // The operator ignores the Gateway's resources if they have an unknown field.
+        let own = self.own.at("resources").as_object();
+        let is_used = own.is_some_and(|own| own.keys().all(|name| name == "limits" || name == "requests"));
+        let context = if is_used { self.own } else { self.class };
+        !context.at("resources.limits.memory").is_null()
     }
 
     fn bounds_uploads(&self) -> bool {

@@ -91,12 +91,19 @@ fn sort_causes_first(conditions: &[Value]) -> Vec<&Value> {
     sorted
 }
 
+/// A ready data plane has a message only about settings that it lacks.
+fn has_remark(condition: &Value) -> bool {
+    condition.text("type") == routewright_tyk::objects::managed::DATA_PLANE_READY
+        && !condition.text("message").is_empty()
+}
+
 /// Returns one link for the healthy conditions and one for each other. `table` names the steps, and `object` holds the spec.
 pub fn explain_conditions(subject: &str, table: &str, object: &Value, conditions: &[Value]) -> Vec<Link> {
     let mut links: Vec<Link> = Vec::new();
     let (healthy, failed): (Vec<_>, Vec<_>) = sort_causes_first(conditions)
         .into_iter()
         .partition(|c| judge(c) == Health::Ok);
+    let (remarks, healthy): (Vec<_>, Vec<_>) = healthy.into_iter().partition(|c| has_remark(c));
     let describe = |condition: &&Value| match (condition.text("type"), condition.text("message")) {
         (type_, "") => type_.to_owned(),
         (type_, message) => format!("{type_} ({message})"),
@@ -110,6 +117,11 @@ pub fn explain_conditions(subject: &str, table: &str, object: &Value, conditions
     if !fulfilled.is_empty() {
         links.push(Link::ok(subject, fulfilled.join(", ")));
     }
+    links.extend(
+        remarks
+            .iter()
+            .map(|c| Link::warning(subject, "SettingsIgnored", c.text("message"))),
+    );
     let generation = object.at("metadata.generation").as_i64().unwrap_or_default();
     let outdated = find_observed_generation(conditions).filter(|observed| *observed < generation);
     if let Some(observed) = outdated {
@@ -148,6 +160,16 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_remark_of_a_ready_data_plane_is_a_warning() {
+        for (message, health) in [("", Health::Ok), ("a field is ignored", Health::Warning)] {
+            let ready =
+                json!({"type": "routewright.dev/DataPlaneReady", "status": "True", "message": message});
+            let links = explain_conditions("g", "Gateway", &Value::Null, &[ready]);
+            assert_eq!(Vec::from_iter(links.iter().map(|link| link.state)), [health]);
+        }
+    }
 
     #[test]
     fn the_fault_of_a_route_that_stays_accepted_counts_as_before() {

@@ -412,6 +412,11 @@ async fn connections_have_an_age_unless_a_route_has_an_h2c_backend() {
     story.edit("Service", "backend", json!({"spec": {"ports": ports}}));
     story.settle().await;
     assert!(!has_age(&story));
+    let status = story.get("Gateway", "public")["status"].to_string();
+    assert!(
+        status.contains("give routes with h2c backends a Gateway of their own"),
+        "{status}"
+    );
     // Neither a restart nor an edit of the Gateway replaces the Pods.
     let spec = story.get("Deployment", "public-tyk")["spec"].take();
     story.restart().await;

@@ -17,7 +17,9 @@ use super::{
     metadata::Names,
     pods::{self, PlanePod},
     readiness::{self, PlaneProgram, Workload},
+    redis::may_run_in_memory,
     redis_run::{PERSISTENT_RUN, RedisRuns},
+    variables::keeps_connections,
 };
 use crate::{
     controllers::{report::report_without_status, start::STARTING},
@@ -35,6 +37,9 @@ pub const CONTRACT: StatusContract = StatusContract {
     mode: StatusMode::Force,
 };
 
+const KEPT_CONNECTIONS: &str = "A route has an h2c backend, so Tyk renews no connections, and steady traffic to an ordinary Service \
+                                stays on its Pods, even on an unready one; give routes with h2c backends a Gateway of their own";
+
 /// The facts of a plan that its report needs.
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct PlannedPlane {
@@ -42,6 +47,8 @@ pub(crate) struct PlannedPlane {
     workloads: Vec<Workload>,
     /// A message about ignored fields of the Gateway's context.
     ignored: Option<String>,
+    /// An h2c backend costs the Gateway the age limit of its connections.
+    keeps_connections: bool,
     /// The plan records a new run of the generated Redis.
     has_lost_data: bool,
 }
@@ -67,7 +74,7 @@ impl ManagedController {
         }
     }
 
-    fn find_redis_runs(&self, names: &Names, plane: &ManagedPlane) -> RedisRuns {
+    fn find_redis_runs(&self, names: &Names, plane: &ManagedPlane, redis: Option<&Child>) -> RedisRuns {
         if plane.settings.redis_secret.is_some() {
             return RedisRuns::default();
         }
@@ -78,7 +85,8 @@ impl ManagedController {
             .filter(|pod| pod.belongs_to(namespace, &names.redis));
         let mut ready = pods.iter().filter_map(|pod| pod.name_redis_run()).min();
         if plane.settings.has_redis_volume() {
-            ready = ready.and(Some(PERSISTENT_RUN.to_owned()));
+            let has_moved = !redis.is_some_and(may_run_in_memory);
+            ready = ready.filter(|_| has_moved).and(Some(PERSISTENT_RUN.to_owned()));
         }
         let live = self.deployments.store().get(namespace, &names.tyk.name);
         RedisRuns::compare(live.as_deref(), ready)
@@ -120,10 +128,12 @@ fn report_plane(names: &Names, plane: &PlannedPlane, children: &Children, was_re
     let mut report = Report::new(if is_starting { STARTING } else { Outcome::Done });
     if let Some(ignored) = &plane.ignored {
         report = report.note(true, "SettingsIgnored", ignored.clone());
-        // The event expires.
-        if condition.status == true.into() {
-            condition.message.clone_from(ignored);
-        }
+    }
+    // An event expires, and a Gateway for gRPC alone deserves none.
+    if condition.status == true.into() {
+        let remarks =
+            (plane.ignored.as_deref().into_iter()).chain(plane.keeps_connections.then_some(KEPT_CONNECTIONS));
+        condition.message = Vec::from_iter(remarks).join(". ");
     }
     report.condition(condition)
 }
@@ -160,7 +170,7 @@ impl Controller for ManagedController {
             gateway: &gateway,
             plane: &plane,
             credentials: &Credentials::choose(&self.seed, &uid, secret.as_deref())?,
-            redis_runs: self.find_redis_runs(&names, &plane),
+            redis_runs: self.find_redis_runs(&names, &plane, redis.as_deref()),
             live_redis: redis.as_deref(),
             live_tyk: tyk.as_deref(),
             operator_namespace: self.operator_namespace.as_deref(),
@@ -168,6 +178,7 @@ impl Controller for ManagedController {
         let planned = PlannedPlane {
             workloads: self.list_workloads(&names, &plane),
             ignored: plane.ignored.clone(),
+            keeps_connections: keeps_connections(&plane),
             has_lost_data: blueprint.redis_runs.has_lost_data(),
         };
         Ok(blueprint.add_children(Plan::new(Answer::Known(planned))))

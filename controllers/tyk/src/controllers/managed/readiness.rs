@@ -124,14 +124,18 @@ fn explain_pods(Workload { name, program, fault }: &Workload, status: &Value) ->
                  correct {field} {context}"
             ),
         ),
-        // A further Pod may wait for a new node as a matter of course.
-        (None, Some(PodFault::Unschedulable(why))) if !has_ready_pod(status) => (
-            "Unschedulable",
-            format!(
-                "no node takes its Pods: {why}; add capacity or the missing volume claim, or change {field}.resources or \
+        // A further Pod of Tyk may wait for a new node as a matter of course.
+        (None, Some(PodFault::Unschedulable(why)))
+            if !has_ready_pod(status) || *program == PlaneProgram::Redis =>
+        {
+            (
+                "Unschedulable",
+                format!(
+                    "no node takes its Pods: {why}; add capacity or the missing volume claim, or change {field}.resources or \
                  spec.managed.pod of the OperatorContext"
-            ),
-        ),
+                ),
+            )
+        }
         (None, _) => return None,
     };
     let serving = if has_ready_pod(status) {

@@ -70,10 +70,33 @@ pub(super) fn build_redis(
     json!({"spec": {
         "replicas": 1,
         "selector": {"matchLabels": select_pods(name)},
-        // Two Pods would each hold a part of the keys.
-        "strategy": {"type": "Recreate"},
+        "strategy": choose_strategy(shape, live),
         "template": {"metadata": metadata, "spec": build_pod(shared, settings, shape)},
     }})
+}
+
+/// Two Pods must not write one claim. In every other case the old Pod serves until the new one is ready, so that a missing
+/// claim or image takes no route offline.
+fn choose_strategy(shape: RedisShape, live: Option<&Child>) -> Value {
+    if shape == RedisShape::Persistent && !live.is_some_and(may_run_in_memory) {
+        return json!({"type": "Recreate"});
+    }
+    json!({"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}})
+}
+
+/// Whether a Pod of the Deployment may lack the claim.
+pub(super) fn may_run_in_memory(live: &Child) -> bool {
+    let (spec, status) = (live.part("spec"), live.part("status"));
+    let has_claim = spec
+        .pointer("/template/spec/volumes/0/persistentVolumeClaim")
+        .is_some();
+    let is_rolling = spec
+        .pointer("/strategy/type")
+        .is_some_and(|name| name == "RollingUpdate");
+    let observed = status.get("observedGeneration").and_then(Value::as_i64);
+    let has_rolled =
+        observed >= live.metadata.generation && status.get("replicas") == status.get("updatedReplicas");
+    !has_claim || (is_rolling && !has_rolled)
 }
 
 /// Returns the Pod template, unless the API server admits no Pod of it. No key exists then, and a new label may be the cure.

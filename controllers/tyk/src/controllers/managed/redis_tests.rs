@@ -170,3 +170,28 @@ fn a_run_that_an_earlier_version_recorded_is_no_loss() {
     let live = Child::from_value(live).unwrap();
     assert!(!RedisRuns::compare(Some(&live), Some("later".to_owned())).has_lost_data());
 }
+
+#[test]
+fn the_pod_in_memory_serves_until_its_successor_is_ready_and_no_two_pods_share_a_claim() {
+    let (in_memory, persistent) = (plane(json!({})), plane(json!({"redis": {"persistent": true}})));
+    let plan_next = |plane: &ManagedPlane, mut live: Value, [observed, pods, updated]: [i64; 3]| {
+        live["metadata"] = json!({"generation": 2});
+        live["status"] =
+            json!({"observedGeneration": observed, "replicas": pods, "updatedReplicas": updated});
+        find(
+            &plan_beside(plane, "YQ==", Some(&Child::from_value(live).unwrap())),
+            REDIS,
+        )
+        .body
+    };
+    let rolling = json!({"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}});
+    let moving = plan_next(&persistent, find(&plan(&in_memory), REDIS).body, [2, 1, 1]);
+    assert_eq!(moving["spec"]["strategy"], rolling);
+    for status in [[1, 1, 1], [2, 2, 1]] {
+        assert_eq!(plan_next(&persistent, moving.clone(), status), moving);
+    }
+    let moved = plan_next(&persistent, moving, [2, 1, 1]);
+    assert_eq!(moved["spec"]["strategy"], json!({"type": "Recreate"}));
+    assert_eq!(plan_next(&persistent, moved.clone(), [1, 2, 1]), moved);
+    assert_eq!(find(&plan(&persistent), REDIS).body, moved);
+}

@@ -65,6 +65,12 @@ fn set(name: &str, value: impl ToString) -> Value {
     json!({"name": format!("TYK_GW_{name}"), "value": value.to_string()})
 }
 
+/// Whether Tyk keeps its connections to backends without limit, because of an h2c backend and not by the context's choice.
+pub(super) fn keeps_connections(plane: &ManagedPlane) -> bool {
+    let choices = ["TYK_GW_MAXCONNTIME", "TYK_GW_PROXYCLOSECONNECTIONS"];
+    plane.has_h2c_backend && !(plane.settings.env.iter()).any(|(name, _)| choices.contains(&name.as_str()))
+}
+
 /// Lists Tyk's variables. Those of the context come last, and replace a default of the same name or purpose.
 pub(super) fn list_variables(names: &Names, plane: &ManagedPlane) -> Vec<Value> {
     let settings = &*plane.settings;

@@ -287,6 +287,14 @@ fn the_other_fields_of_a_gateway_change_nothing_and_are_named() {
         ),
         (json!({"replicas": -1}), "replicas: must be a whole number"),
         (
+            json!({"resources": {"limits": {"memory": "1GB"}}}),
+            "resources.limits.memory: is no quantity",
+        ),
+        (
+            json!({"resources": {"requests": {"cpu": "1 core"}}}),
+            "resources.requests.cpu: is no quantity",
+        ),
+        (
             json!({"resources": {"claims": []}}),
             "resources.claims: is not supported",
         ),

@@ -187,7 +187,8 @@ impl<'a> Client<'a> {
         if !self.site.is_website() {
             return self.ask_application(&self.known, Some(self.site.key())).await;
         }
-        expect(self.ask_gateway(&self.stranger, "GET", "/", None).await, PAGE)?;
+        let key = (self.site.setup == Setup::PrivateWebsite).then(|| self.site.key());
+        expect(self.ask_gateway(&self.stranger, "GET", "/", key).await, PAGE)?;
         let key = self.s3_key.borrow().clone().ok_or("no S3 key")?;
         self.ask_s3(Some(key)).await
     }
@@ -195,7 +196,9 @@ impl<'a> Client<'a> {
     /// Whether a client without a key or certificate gets what needs one.
     pub(super) async fn is_open(&self) -> bool {
         if self.site.is_website() {
-            return self.ask_s3(None).await.is_ok();
+            let is_private = self.site.setup == Setup::PrivateWebsite;
+            return (is_private && self.ask_gateway(&self.stranger, "GET", "/", None).await.is_ok())
+                || self.ask_s3(None).await.is_ok();
         }
         let demands_certificate = self.site.setup == Setup::ClientCertificates;
         (demands_certificate

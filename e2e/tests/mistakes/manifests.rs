@@ -35,6 +35,8 @@ pub(super) enum Setup {
     Website,
     /// The same behind Traefik.
     Ingress,
+    /// Like `Website`, and a filter demands a key of Tyk.
+    PrivateWebsite,
 }
 
 impl Setup {
@@ -140,7 +142,10 @@ impl Manifests<'_> {
     }
 
     pub(super) fn is_website(&self) -> bool {
-        matches!(self.setup, Setup::Website | Setup::Ingress)
+        matches!(
+            self.setup,
+            Setup::Website | Setup::Ingress | Setup::PrivateWebsite
+        )
     }
 
     /// Lists the objects that the user applies.
@@ -150,6 +155,9 @@ impl Manifests<'_> {
         let garage = [Token, Cluster, Bucket, GarageKey];
         let own: &[Piece] = match self.setup {
             Setup::Website => return [&edge[..], &[GarageGrant], &garage].concat(),
+            Setup::PrivateWebsite => {
+                return [&edge[..], &[GarageGrant, Filter], &garage, &clients[1..]].concat();
+            }
             Setup::Ingress => return [&[IngressClass][..], &garage].concat(),
             Setup::Definition => &[Document, Definition],
             Setup::ListenerSet => &[ListenerSet, Filter],
@@ -350,17 +358,22 @@ impl Manifests<'_> {
         Some(json!({"spec": spec}))
     }
 
+    fn refer_to_filter(&self) -> Value {
+        let filter = json!({"group": "routewright.dev", "kind": "AuthenticationFilter", "name": self.name(Piece::Filter)});
+        json!([{"type": "ExtensionRef", "extensionRef": filter}])
+    }
+
     fn build_route(&self) -> Value {
         let port = &self.around.application["ports"][0]["port"];
         let backend =
             json!({"name": self.name(Piece::Backend), "namespace": self.around.platform, "port": port});
         let open = json!({"backendRefs": [backend]});
-        let filter = json!({"group": "routewright.dev", "kind": "AuthenticationFilter", "name": self.name(Piece::Filter)});
         let matched = match self.setup {
             Setup::Grpc => json!({"method": {"service": "test.Echo"}}),
             _ => json!({"path": {"value": "/test.Echo"}}),
         };
-        let protected = json!({"matches": [matched], "filters": [{"type": "ExtensionRef", "extensionRef": filter}], "backendRefs": [backend]});
+        let protected =
+            json!({"matches": [matched], "filters": self.refer_to_filter(), "backendRefs": [backend]});
         let parents = match self.setup {
             Setup::ListenerSet => self.list(
                 Piece::ListenerSet,
@@ -394,6 +407,13 @@ impl Manifests<'_> {
             Piece::Definition => json!({
                 "tykOAS": {"configmapRef": {"name": self.name(Piece::Document), "keyName": "oas"}},
                 "targetRefs": [{"group": GATEWAY_GROUP, "kind": "HTTPRoute", "name": self.name(Piece::Route)}]}),
+            Piece::Policy if self.is_website() => {
+                let mut routes = self.list(Piece::Bucket, json!({"kind": "HTTPRoute", "name": ""}), "/name");
+                for route in routes.as_array_mut().unwrap() {
+                    route["name"] = json!(format!("{}-website", route["name"].as_str().unwrap()));
+                }
+                json!({"access_rights_array": routes})
+            }
             Piece::Policy => {
                 json!({"access_rights_array": self.list(Piece::Route, json!({"kind": self.route_kind(), "name": ""}), "/name")})
             }
@@ -422,7 +442,7 @@ impl Manifests<'_> {
             Piece::IngressClass => json!({"controller": "traefik.io/ingress-controller"}),
             Piece::Bucket => {
                 let port = &around.web["ports"][0]["port"];
-                let exposure = match self.setup {
+                let mut exposure = match self.setup {
                     Setup::Ingress => {
                         json!({"backendRef": {"name": SHARED, "port": port}, "ingress": {"ingressClassName": self.name(Piece::IngressClass)}})
                     }
@@ -430,6 +450,9 @@ impl Manifests<'_> {
                         "backendRef": {"name": self.name(Piece::Backend), "namespace": around.platform, "port": port},
                         "gateway": {"parentRefs": [{"name": self.name(Piece::Gateway)}]}}),
                 };
+                if self.setup == Setup::PrivateWebsite {
+                    exposure["gateway"]["filters"] = self.refer_to_filter();
+                }
                 json!({"clusterRef": cluster, "globalAlias": self.alias(), "deletionPolicy": "Retain",
                     "website": {"enabled": true}, "websiteExposure": exposure})
             }

@@ -97,6 +97,8 @@ pub(super) fn list_rows() -> Vec<Row> {
         row("s3", "generated Secret of a GarageKey", Setup::Website, Piece::KeySecret, entry("another secret", "secret-access-key", "typo"), [Impossible, Keeps, Impossible, Keeps, Keeps]),
         row("web", "Service of a website", Setup::Website, Piece::Backend, no_port(), withdrawn),
         row("child", "generated HTTPRoute", Setup::Website, Piece::WebsiteRoute, no_backend(), generated),
+        row("private", "GarageBucket with filters", Setup::PrivateWebsite, Piece::Bucket, spec("names a missing Gateway", json!({"websiteExposure": {"gateway": {"parentRefs": [{"name": "typo"}]}}})), [Closes, Keeps, Returns, Keeps, Closes]),
+        row("login", "AuthenticationFilter of a website", Setup::PrivateWebsite, Piece::Filter, spec("an unknown field", json!({"apiKey": {"heder": "X-Key"}})), withdrawn),
         row("ingress", "generated Ingress", Setup::Ingress, Piece::WebsiteIngress, spec("names a missing class", json!({"ingressClassName": "typo"})), generated),
         row("door", "IngressClass", Setup::Ingress, Piece::IngressClass, spec("names missing parameters", json!({"parameters": {"kind": "Typo", "name": "typo"}})), revoked),
     ]

@@ -33,6 +33,7 @@ mod site_changes;
 mod traffic;
 mod tyk;
 mod tyk_access;
+mod tyk_backup;
 mod tyk_fleet;
 mod tyk_managed;
 mod tyk_production;

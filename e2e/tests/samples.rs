@@ -248,7 +248,7 @@ async fn comes_back(s: &Scenario, stage: &Stage, operator: &mut Operator) -> Res
     stage.gone("HTTPRoute", "blog-website").await?;
     operator.restart()?;
     operator.ready().await?;
-    let said = pages::follow(s.cluster, folder, restore).await?;
+    let said = pages::follow(s.cluster, folder, &restore[..1]).await?;
     say(&said);
     for (name, id) in ids {
         stage.reason(name, "Exposed").await?;

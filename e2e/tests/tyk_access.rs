@@ -190,7 +190,7 @@ impl Shop {
         Ok(())
     }
 
-    async fn add_key(&self, name: &str) -> Result<String> {
+    pub(crate) async fn add_key(&self, name: &str) -> Result<String> {
         self.apply(
             TYK_API,
             "TykSession",

@@ -148,6 +148,7 @@ pub(super) static PARTS: [SuitePart; 16] = [
         scenarios("tyk_protected::"),
         scenarios("mistakes::each").with(PREBUILT_GARAGE),
         scenarios("tyk_access::"),
+        scenarios("tyk_backup::"),
         scenarios("tyk_production::"),
         tests("tyk", ""),
         tests("sync", "real::"),

@@ -257,32 +257,25 @@ const SWITCHES: [(&str, &str); 7] = [
 /// Verbs by when, group, resource and place.
 type Rights = BTreeMap<(String, String, String, String), BTreeSet<String>>;
 
-/// The same, a row per resource.
-fn summary(table: &Rights) -> String {
-    let mut rows: BTreeMap<(String, String), BTreeSet<String>> = BTreeMap::new();
-    for ((when, group, resource, place), verbs) in table {
-        let (resource, name) = resource.split_once(' ').unwrap_or((resource, ""));
-        let verbs: Vec<&str> = verbs.iter().map(String::as_str).collect();
-        let of = match (resource, name) {
-            (_, "") => String::new(),
-            // Too many to list here; the page of rights has them.
-            ("customresourcedefinitions", _) => ", each by its name".to_owned(),
-            (_, name) => format!(" of {name}"),
-        };
-        let place = match place.as_str() {
-            place if place.contains("Job") => " (the Job on uninstall)",
-            place if place.contains("release's namespace") => " (in the release's namespace)",
-            place if place.contains("only with") => " (in all namespaces despite `watchNamespaces`)",
-            _ => "",
-        };
-        rows.entry((group.clone(), resource.to_owned()))
-            .or_default()
-            .insert(format!("{}{of}{place}: {when}", verbs.join(", ")));
+/// Renders one row for each toggle and place. The rules below the table have the groups, and the names of the CRDs.
+fn render_rights(table: &Rights) -> String {
+    let mut rows: BTreeMap<(&str, &str), BTreeMap<String, BTreeSet<&str>>> = BTreeMap::new();
+    for ((when, _, resource, place), verbs) in table {
+        let is_crd = resource.starts_with("customresourcedefinitions ");
+        let verbs = Vec::from_iter(verbs.iter().map(String::as_str)).join(", ");
+        let resources = rows.entry((when, place)).or_default().entry(verbs).or_default();
+        resources.insert(if is_crd {
+            "the CRDs of its kinds, by name"
+        } else {
+            resource
+        });
     }
-    let mut text = "| group | resource | verbs, and when |\n|---|---|---|\n".to_owned();
-    for ((group, resource), rights) in rows {
-        let rights: Vec<String> = rights.into_iter().collect();
-        text.push_str(&format!("| {group} | {resource} | {} |\n", rights.join("; ")));
+    let mut text = "| when | where | rights |\n|---|---|---|\n".to_owned();
+    for ((when, place), rights) in rows {
+        let rights = rights
+            .into_iter()
+            .map(|(verbs, resources)| format!("**{verbs}:** {}", Vec::from_iter(resources).join(", ")));
+        text += &format!("| {when} | {place} | {} |\n", Vec::from_iter(rights).join("; "));
     }
     text
 }
@@ -408,16 +401,7 @@ fn the_page_of_rights_is_the_superset_of_the_chart() {
             .insert(verb.to_owned());
     }
     assert!(base_narrow.iter().all(|right| narrow.contains(right)));
-    same("SECURITY.md", "rights", &summary(&table));
-    let mut text = "| when | group | resource | verbs | where |\n|---|---|---|---|---|\n".to_owned();
-    for ((when, group, resource, place), verbs) in &table {
-        let verbs: Vec<&str> = verbs.iter().map(String::as_str).collect();
-        text.push_str(&format!(
-            "| {when} | {group} | {resource} | {} | {place} |\n",
-            verbs.join(", ")
-        ));
-    }
-    same("docs/src/reference/rbac.md", "rights", &text);
+    same("docs/src/reference/rbac.md", "rights", &render_rights(&table));
     // And the whole of it as rules
     let objects = render(&[on.as_slice(), &[HOOKS, MANAGED]].concat()).unwrap();
     let mut yaml = "```yaml\n".to_owned();

@@ -265,7 +265,7 @@ fn render_rights(table: &Rights) -> String {
         let verbs = Vec::from_iter(verbs.iter().map(String::as_str)).join(", ");
         let resources = rows.entry((when, place)).or_default().entry(verbs).or_default();
         resources.insert(if is_crd {
-            "the CRDs of its kinds, by name"
+            "the CRDs of its kinds (by name)"
         } else {
             resource
         });

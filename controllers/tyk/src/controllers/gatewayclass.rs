@@ -75,8 +75,11 @@ impl Controller for ClassController {
         report.keep_conditions =
             find(CONNECTED).is_none() && find("Accepted").is_some_and(|c| c.status == true.into());
         let connections = self.index.class_connections(&object.key().name);
-        let created = object.meta().creation_timestamp.as_ref();
-        await_context(&mut report, created.map(|time| time.0), jiff::Timestamp::now());
+        await_context(
+            &mut report,
+            reconcile_kit::Object::conditions(object),
+            jiff::Timestamp::now(),
+        );
         report_replicas(&mut report, object, &*self.sync, &connections);
         report
     }

@@ -8,13 +8,14 @@ use reconcile_kit::{Condition, ConditionStatus, Note, Outcome, Report};
 
 use crate::sync::REPLICAS_IN_SYNC;
 
+const ACCEPTED: &str = "Accepted";
 const PROGRAMMED: &str = "Programmed";
 /// How long after the first ready Pod the other Pods may still be starting.
 const FURTHER_PODS: Duration = Duration::from_secs(60);
 /// A longer wait is a fault, such as a cluster without load balancers.
 const LONGEST_START: Duration = Duration::from_secs(300);
 
-/// How long after its creation a class may still lack its context.
+/// How long a new class may lack its context.
 const LATE_CONTEXT: Duration = Duration::from_secs(60);
 
 /// The outcome that makes the events of a report Normal ones.
@@ -72,34 +73,24 @@ pub(super) fn await_start(report: &mut Report, live: &[LiveCondition], now: Time
     }
 }
 
-/// Adjusts the report of a class. Helm creates the context of a first install only after the class.
-pub(super) fn await_context(report: &mut Report, created: Option<Timestamp>, now: Timestamp) {
-    let age = created.and_then(|created| Duration::try_from(now.duration_since(created)).ok());
+/// Adjusts the report of a class whose status is `live`. Helm creates the context of a first install only after the class, so
+/// a class that was never accepted raises its Warning only after [`LATE_CONTEXT`].
+pub(super) fn await_context(report: &mut Report, live: &[LiveCondition], now: Timestamp) {
     let mut conditions = report.conditions.iter();
-    if age.is_some_and(|age| age < LATE_CONTEXT) && conditions.any(|one| one.reason == "InvalidParameters") {
-        report.outcome = STARTING;
+    let is_missing = |one: &&Condition| one.type_ == ACCEPTED && one.message.contains("does not exist");
+    let Some(missing) = conditions.find(is_missing).cloned() else {
+        return;
+    };
+    if find_age(live, ACCEPTED, ConditionStatus::True, now).is_some() {
+        return;
     }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_new_class_waits_for_its_context_without_a_warning() {
-        for (age, reason, outcome) in [
-            (5, "InvalidParameters", STARTING),
-            (61, "InvalidParameters", Outcome::Done),
-            (5, "UnsupportedVersion", Outcome::Done),
-        ] {
-            let mut report =
-                Report::new(Outcome::Done).condition(Condition::new("Accepted", false, reason, ""));
-            await_context(
-                &mut report,
-                Some(Timestamp::UNIX_EPOCH),
-                Timestamp::from_second(age).unwrap(),
-            );
-            assert_eq!(report.outcome, outcome, "{age} {reason}");
-        }
+    let age = find_age(live, ACCEPTED, ConditionStatus::False, now).unwrap_or_default();
+    match LATE_CONTEXT.checked_sub(age) {
+        Some(left) => report.outcome = STARTING.no_later_than(Some(left + Duration::from_secs(1))),
+        None => report.notes.push(Note {
+            warning: true,
+            reason: missing.reason.into(),
+            message: format!("for over a minute: {}", missing.message),
+        }),
     }
 }

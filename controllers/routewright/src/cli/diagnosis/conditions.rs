@@ -120,7 +120,7 @@ pub fn explain_conditions(subject: &str, table: &str, object: &Value, conditions
     links.extend(
         remarks
             .iter()
-            .map(|c| Link::warning(subject, "SettingsIgnored", c.text("message"))),
+            .map(|c| Link::warning(subject, "SettingNotInEffect", c.text("message"))),
     );
     let generation = object.at("metadata.generation").as_i64().unwrap_or_default();
     let outdated = find_observed_generation(conditions).filter(|observed| *observed < generation);

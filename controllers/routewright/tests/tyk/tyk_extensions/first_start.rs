@@ -134,3 +134,27 @@ fn a_start_that_does_not_end_raises_a_warning() {
         "Gateway AddressNotAssigned: for over five minutes",
     );
 }
+
+#[test]
+fn a_new_class_warns_of_its_missing_context_only_after_a_minute() {
+    let site = &mut Operated::begin(None, &json!({}));
+    let mut spec = site.server.get("GatewayClass", "", "tyk").unwrap()["spec"].take();
+    spec["parametersRef"]["name"] = json!("late");
+    let class = json!({"apiVersion": "gateway.networking.k8s.io/v1", "kind": "GatewayClass", "metadata": {"name": "new"}, "spec": spec});
+    site.server.create(class);
+    await_event(site, "Normal", "GatewayClass InvalidParameters");
+    let warnings = list_events(site, "Warning");
+    assert!(!warnings.iter().any(|one| one.contains("late")), "{warnings:?}");
+
+    let mut status = site.server.get("GatewayClass", "", "new").unwrap()["status"].take();
+    let began = Timestamp::now() - SignedDuration::from_secs(58);
+    for condition in status["conditions"].as_array_mut().unwrap() {
+        condition["lastTransitionTime"] = json!(format!("{began:.0}"));
+    }
+    site.server.set_status("GatewayClass", "", "new", status);
+    await_event(
+        site,
+        "Warning",
+        "GatewayClass InvalidParameters: for over a minute",
+    );
+}

@@ -15,8 +15,8 @@ use crate::{
     admin::AdminHttp,
     admin_access::{Access, HttpAccess},
     bucket::{
-        self, BucketController, BucketEffects, KeyCheck, OldAliases, on_alias_move, ownership::Rivals,
-        progress::is_generation_due,
+        self, BucketController, BucketEffects, KeyCheck, OldAliases, on_alias_move, on_alias_release,
+        ownership::Rivals, progress::is_generation_due,
     },
     connect_only::{self, ClusterController, HandleReason, Probe, on_target},
     exposure,
@@ -149,14 +149,23 @@ fn register_buckets(operator: Operator, caches: &Caches, options: &Options) -> O
     let rivals = Rivals::new(caches, &options.cluster_domain);
     let builder = add_bucket_controller(operator, caches, &rivals, options);
     let queue = builder.queue();
-    watch_facts(watch_scheme(builder, caches), caches)
+    watch_facts(watch_scheme(watch_aliases(builder, caches), caches), caches)
         .enabled_by(FEATURE, options.buckets)
         .predicate(needs_reconcile)
         .listens(&caches.buckets, rivals.on_bucket(&queue))
-        .listens(&caches.buckets, on_alias_move(queue.clone()))
         .listens(&caches.clusters, rivals.on_cluster(&queue))
         .effects(BucketEffects::new(options.access.clone(), rivals, events))
         .status(bucket::CONTRACT)
+}
+
+fn watch_aliases(
+    builder: ControllerBuilder<BucketController>,
+    caches: &Caches,
+) -> ControllerBuilder<BucketController> {
+    let (buckets, queue) = (&caches.buckets, builder.queue());
+    builder
+        .listens(buckets, on_alias_move(queue.clone()))
+        .listens(buckets, on_alias_release(buckets.clone(), queue))
 }
 
 fn needs_reconcile(old: &Bucket, new: &Bucket) -> bool {

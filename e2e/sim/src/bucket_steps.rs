@@ -71,7 +71,7 @@ pub fn extend(mut history: History) -> History {
             },
         );
     }
-    for _ in 0..random.below(4) {
+    for _ in 0..random.between(1, 5) {
         let at = steps.len() - usize::try_from(random.below(steps.len() as u64 / 2 + 1)).unwrap_or(0);
         let (action, after) = (draw_gateway(random), draw_delay(random));
         steps.insert(at, Step { after, action });
@@ -154,13 +154,18 @@ fn draw_redirect(random: &mut Random) -> Action {
     }
 }
 
-/// Changes the filters, the Gateway or the status of the redirects of `web/docs`.
+/// Changes the kind, the filters, the Gateway or the status of the redirects of `web/docs`.
 fn draw_gateway(random: &mut Random) -> Action {
     let headers = json!({"type": "ResponseHeaderModifier", "responseHeaderModifier": {"remove": ["Server"]}});
     let login = json!({"type": "ExtensionRef", "extensionRef": {"group": "example.org", "kind": "Login", "name": "staff"}});
-    let exposure = match random.below(5) {
-        0 => json!({"redirectStatusCode": random.pick(&[Some(302), None])}),
-        1 => json!({"gateway": {"parentRefs": [{"name": random.pick(&["public", "pubilc", "second"])}]}}),
+    let exposure = match random.below(7) {
+        0 => {
+            json!({"gateway": null, "hostnames": null, "ingress": {"ingressClassName": random.pick(&["public", "pubilc"])}})
+        }
+        1 | 2 => {
+            json!({"ingress": null, "gateway": {"parentRefs": [{"name": random.pick(&["public", "pubilc"])}]}})
+        }
+        3 => json!({"redirectStatusCode": random.pick(&[Some(302), None])}),
         _ => {
             let lists = [
                 json!([headers]),

@@ -1,17 +1,17 @@
 //! Enqueues an exposed bucket when another object gets its alias. The bucket may have lost the alias in Garage, and its host
-//! would serve the other bucket until the next check for drift.
+//! would serve the other bucket until the next check for drift. Also enqueues the buckets that wait for the alias of a deleted one.
 
 use std::collections::BTreeSet;
 
 use parking_lot::Mutex;
 use reconcile_kit::{
-    cache::{Change, Listener},
+    cache::{Change, Handle, Listener},
     run::WorkQueue,
 };
 
 use crate::facts::{
     Bucket,
-    reference::{name_of, namespace_of, non_empty},
+    reference::{name_of, name_wanted_alias, namespace_of, non_empty},
 };
 
 /// An exposed bucket, ordered by its alias.
@@ -64,6 +64,19 @@ pub(crate) fn on_alias_move(queue: WorkQueue<Bucket>) -> Listener<Bucket> {
             }
             Change::Stopped => holders.clear(),
             Change::Deleted { .. } | Change::Ready => {}
+        }
+    })
+}
+
+/// Returns the listener that wakes the heirs of a deleted bucket, as after a rename of the object.
+pub(crate) fn on_alias_release(buckets: Handle<Bucket>, queue: WorkQueue<Bucket>) -> Listener<Bucket> {
+    Box::new(move |change| {
+        if let Change::Deleted { old } = change
+            && let Some(alias) = read_alias(old)
+        {
+            queue.push_matching(&buckets.store(), |other| {
+                name_wanted_alias(other) == alias && read_alias(other) != Some(alias)
+            });
         }
     })
 }

@@ -21,7 +21,11 @@ use super::{
 use crate::{
     admin::{AdminError, AdminErrorClass, BucketId, BucketInfo, CanonicalEndpoint, GarageAdmin},
     connect_only::{HandleVerdict, admin_access::Access},
-    facts::{Bucket, reference::cluster_of},
+    facts::{
+        Bucket,
+        protection::{PRIVATE_ANNOTATION, is_marked_private, needs_mark},
+        reference::cluster_of,
+    },
     last_access::LastAccess,
 };
 
@@ -63,6 +67,14 @@ impl BucketEffects {
         plan: &BucketPlan,
         owner: &OwnerPatch,
     ) -> Result<Option<BucketState>, ReconcileError> {
+        if !request.deleting
+            && !matches!(
+                plan,
+                BucketPlan::NotOurs | BucketPlan::Blocked(BlockReason::Paused, _)
+            )
+        {
+            mark_private(&request.object, owner).await?;
+        }
         Ok(match plan {
             BucketPlan::NotOurs => Some(BucketState::Unmanaged),
             BucketPlan::Blocked(reason, message) => Some(BucketState::Blocked(*reason, message.clone())),
@@ -210,6 +222,16 @@ impl BucketEffects {
         }
         chosen
     }
+}
+
+async fn mark_private(bucket: &Bucket, owner: &OwnerPatch) -> Result<(), ReconcileError> {
+    let is_private = needs_mark(bucket);
+    if is_private == is_marked_private(bucket) {
+        return Ok(());
+    }
+    owner
+        .annotate(PRIVATE_ANNOTATION, is_private.then_some("true"))
+        .await
 }
 
 /// Writes the lost records back in one patch, because a part of them would hide the loss of the others.

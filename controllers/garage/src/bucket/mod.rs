@@ -34,7 +34,7 @@ mod status;
 mod step;
 mod values;
 
-pub(crate) use alias_moves::on_alias_move;
+pub(crate) use alias_moves::{on_alias_move, on_alias_release};
 pub use controller::BucketController;
 pub use drive::{DriveError, Recorder, drive};
 pub use effects::{BucketEffects, FINALIZER};

@@ -16,7 +16,7 @@ use crate::facts::{
     Bucket,
     alias::is_reservation,
     bucket::RECORDS,
-    reference::{name_of, non_empty},
+    reference::{name_wanted_alias, non_empty},
 };
 
 const KEYS: [&str; 3] = [ALIASES_ANNOTATION, KEPT_ANNOTATION, RULES_ANNOTATION];
@@ -33,7 +33,7 @@ pub(super) fn list_lost(bucket: &Bucket) -> Records {
     let mut lost = select(&bucket.additions().shown_records);
     lost.retain(|key, _| !annotations.contains_key(*key));
     // A single alias has no copy. The state machine records the wanted one by itself.
-    let wanted = non_empty(&bucket.spec.global_alias).unwrap_or_else(|| name_of(&bucket.metadata));
+    let wanted = name_wanted_alias(bucket);
     let shown = bucket
         .status
         .as_ref()

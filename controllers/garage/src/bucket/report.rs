@@ -14,10 +14,7 @@ use super::{
     rules::RuleProblem,
 };
 use crate::{
-    facts::{
-        bucket::RECORDS,
-        reference::{name_of, non_empty},
-    },
+    facts::{bucket::RECORDS, reference::name_wanted_alias},
     pause::PAUSED_OUTCOME,
 };
 
@@ -165,7 +162,7 @@ pub fn report(bucket: &GarageBucket, state: &BucketState) -> Report {
 }
 
 fn shows_wanted_alias(bucket: &GarageBucket) -> bool {
-    let wanted = non_empty(&bucket.spec.global_alias).unwrap_or_else(|| name_of(&bucket.metadata));
+    let wanted = name_wanted_alias(bucket);
     bucket
         .status
         .as_ref()

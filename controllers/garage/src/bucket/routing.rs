@@ -9,11 +9,7 @@ use super::{
 };
 use crate::{
     admin::{RoutingCondition, RoutingRedirect, RoutingRule},
-    facts::{
-        Bucket,
-        dns_name::check_hostname,
-        reference::{name_of, non_empty},
-    },
+    facts::{Bucket, dns_name::check_hostname, reference::name_wanted_alias},
 };
 
 pub(super) const ROUTING_FIELD: &str = "spec.website.routingRules";
@@ -25,7 +21,7 @@ const REDIRECT_CODES: [i32; 5] = [301, 302, 303, 307, 308];
 
 /// Whether a request for this host comes back to the bucket.
 pub(super) fn is_own_host(bucket: &Bucket, web_root: Option<&str>, host: &str) -> bool {
-    let alias = non_empty(&bucket.spec.global_alias).unwrap_or_else(|| name_of(&bucket.metadata));
+    let alias = name_wanted_alias(bucket);
     let exposure = bucket.spec.website_exposure.as_ref();
     let listed = exposure.and_then(|exposure| exposure.hostnames.as_deref());
     let mut exposed = (listed.unwrap_or_default().iter()).chain(&bucket.additions().redirect_hostnames);

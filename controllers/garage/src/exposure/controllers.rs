@@ -19,13 +19,14 @@ use super::{
     claims::{ClaimAnswer, HostClaims},
     condition::CONTRACT,
     filters::check_adoption,
+    former_class::await_class,
     former_kind::{mention_former, on_former_gone, on_replacement},
     ingress::read_addresses,
     lookup::ExposureFacts,
     metrics::count_exposures,
     pace::AddressPace,
     plan::{ExposurePlan, Reach, plan, plan_blocked},
-    probe::await_new_parents,
+    probe::await_probe,
     selection::Selection,
     sharing::SharedHostname,
     status,
@@ -169,7 +170,8 @@ impl<E: Exposer> Controller for ExposureController<E> {
         if E::KIND == ExposureKind::Ingress {
             self.hold_addresses(&request.object, &mut plan);
         }
-        Ok(await_new_parents(&request.object, plan, self.facts.as_ref()))
+        let plan = await_probe(&request.object, plan, self.facts.as_ref());
+        await_class(&request.object, plan, self.facts.as_ref())
     }
 
     fn requirements(&self, bucket: &Bucket) -> Requirements {

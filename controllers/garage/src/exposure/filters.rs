@@ -1,6 +1,6 @@
 //! The filters of a website's route: validates those of the spec, and compares them with a live route's. Pure.
 //!
-//! An ExtensionRef counts as protection, because its meaning is unknown here. A child never loses one by accident.
+//! A child never loses an ExtensionRef by accident.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +9,11 @@ use routewright_crds::site_filter::SiteFilter;
 use serde_json::Value;
 
 use super::blocked::{Blocked, blame_bucket};
-use crate::facts::{Bucket, guards::Guards};
+use crate::facts::{
+    Bucket,
+    guards::Guards,
+    protection::{count_extensions, is_extension, is_marked_private},
+};
 
 const FIELD: &str = "spec.websiteExposure.gateway.filters";
 const HEADERS: &str = "ResponseHeaderModifier";
@@ -76,13 +80,22 @@ fn find_fault(filter: &SiteFilter, is_repeated: bool, guards: &Guards) -> Option
     {
         return Some(format!("has the type {type_}: set {field}, and no other field"));
     }
+    let modifier = filter.response_header_modifier.iter();
+    let mut headers = modifier.flat_map(|one| [&one.set, &one.add]).flatten().flatten();
+    if let Some(header) = headers.find(|header| header.value.contains(|c: char| c.is_control() && c != '\t'))
+    {
+        return Some(format!(
+            "has a line break or another control character in the value of {:?}: write one line, in YAML also with >-",
+            shorten(&header.name)
+        ));
+    }
     let Some(reference) = &filter.extension_ref else {
         return is_repeated.then(|| format!("repeats the type {type_}: merge the two entries"));
     };
     let kind = format!("{}.{}", reference.kind, reference.group);
     (!guards.allows_filter(&kind)).then(|| {
         format!(
-            "names the kind {:?}, which is not allowed here: ask the administrator to add it to --allowed-filter-kinds \
+            "names the kind {:?}, which needs consent here: ask the administrator to add it to --allowed-filter-kinds \
              (chart value guards.allowedFilterKinds)",
             shorten(&kind)
         )
@@ -91,11 +104,14 @@ fn find_fault(filter: &SiteFilter, is_repeated: bool, guards: &Guards) -> Option
 
 /// Fails if the spec of a protected site has lost the whole field, as through a misspelling or an older CRD.
 pub(super) fn check_field_kept(bucket: &Bucket, live: Option<&Child>) -> Result<(), Blocked> {
-    if bucket.additions().filters.is_some() || live.and_then(Child::fenced_by).is_none() {
+    let was_private = is_marked_private(bucket) || live.and_then(Child::fenced_by).is_some();
+    let has_route =
+        (bucket.spec.website_exposure.as_ref()).is_some_and(|exposure| exposure.gateway.is_some());
+    if bucket.additions().filters.is_some() || !was_private || !has_route {
         return Ok(());
     }
     let reason = format!(
-        "is not set, and the route has an {EXTENSION} that may protect the website: restore the field, or write \
+        "is not set, and the website had an {EXTENSION} that may protect it: restore the field, or write \
          filters: [] to remove every filter"
     );
     Err(blame_bucket(bucket, FIELD, reason))
@@ -116,20 +132,21 @@ fn read_text<'a>(value: &'a Value, pointer: &str) -> &'a str {
     value.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
 }
 
-/// An invalid entry counts too.
-fn is_extension(filter: &&Value) -> bool {
-    read_text(filter, "/type") == EXTENSION || filter.get("extensionRef").is_some()
-}
-
 /// Whether the spec has more ExtensionRefs than a live child of either kind.
 pub(super) fn lacks_protection(live: &Child, bucket: &Bucket) -> bool {
-    let Some(open) = &bucket.additions().filters else {
-        return false;
-    };
-    let wanted = list_items(Some(&open.clone().into()))
-        .filter(is_extension)
-        .count();
-    wanted > 0 && wanted > list_filters(&live.part("spec")).filter(is_extension).count()
+    let wanted = count_extensions(bucket).unwrap_or_default();
+    wanted > 0 && wanted > list_extensions(&live.part("spec")).len()
+}
+
+pub(super) fn list_extensions(spec: &Value) -> Vec<&Value> {
+    list_filters(spec).filter(|filter| is_extension(filter)).collect()
+}
+
+/// Lists the filters of a route that its user has written.
+pub(super) fn list_written(spec: &Value) -> Vec<&Value> {
+    list_filters(spec)
+        .filter(|filter| read_text(filter, "/type") != "URLRewrite")
+        .collect()
 }
 
 /// Names the effects of a filter. Quotes no value of a header, which may be a secret.

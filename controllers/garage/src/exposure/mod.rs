@@ -4,8 +4,8 @@
 //!
 //! 1. [`selection`] reads which exposure the bucket asks for.
 //! 2. [`plan`] looks up cluster and grants; `validate`, `resolve`, [`filters`] and [`redirects`] yield a `resolved` or a `blocked` exposure.
-//! 3. `ingress` or `httproute` builds the child, and the framework applies it. After a switch, `former_kind` and `probe` keep
-//!    the old child meanwhile.
+//! 3. `ingress` or `httproute` builds the child, and the framework applies it. After a switch, `former_kind`, `former_class` and
+//!    `probe` keep the old child meanwhile.
 //! 4. [`status`] reports on the live child, with the help of [`class`] and `readiness`.
 //!
 //! State lives in `caches`, `claims`, `sharing`, `pace` and [`metrics`]; [`controllers`] joins it with the framework.
@@ -19,6 +19,7 @@ pub mod class;
 pub mod condition;
 pub mod controllers;
 pub mod filters;
+mod former_class;
 mod former_kind;
 pub mod hostname;
 mod httproute;

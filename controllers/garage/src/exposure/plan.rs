@@ -61,9 +61,9 @@ pub enum ExposurePlan {
         /// Hostnames that the existing child still serves.
         serving: Vec<String>,
     },
-    /// The route stays as it is until its new parents have accepted a probe.
+    /// The route stays as it is until the Gateways have accepted a probe of its change.
     Probing {
-        /// The parents that the route lacks.
+        /// The parents of the probe.
         parents: Vec<Parent>,
         /// Hostnames that the route still serves.
         serving: Vec<String>,

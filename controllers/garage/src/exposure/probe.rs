@@ -1,13 +1,15 @@
-//! Leaves a route as it is after a switch of Gateway or listener, until the new parents have accepted a probe. Pure.
+//! Leaves a served route as it is after a change of its parents, backend or filters, until a probe is accepted. Pure.
 //!
 //! The probe is a copy of the wanted route for one path that no visitor knows. It competes with no other route, and it shows no
 //! page although policies that name the website's route do not cover it.
 
-use reconcile_kit::{Plan, Verdict};
+use reconcile_kit::{Child, ChildPlan, Plan, Verdict};
+use serde_json::Value;
 
 use super::{
     ExposureKind,
     child::{ChildRef, build_probe, hostnames_of},
+    filters::{list_extensions, list_written},
     former_kind::find_bridge,
     lookup::ExposureFacts,
     names::MAX_NAME,
@@ -18,39 +20,67 @@ use super::{
 };
 use crate::facts::Bucket;
 
-/// Replaces the plan of a route that would leave a serving parent for one that has not accepted it.
-pub(super) fn await_new_parents(
+const BACKENDS: &str = "/rules/0/backendRefs";
+
+/// Replaces the plan of a route whose change the Gateways have not accepted yet.
+pub(super) fn await_probe(
     bucket: &Bucket,
     plan: Plan<ExposurePlan>,
     facts: &dyn ExposureFacts,
 ) -> Plan<ExposurePlan> {
-    let Verdict::Planned(ExposurePlan::Exposed { resolved, .. }) = &plan.verdict else {
+    let (Verdict::Planned(ExposurePlan::Exposed { resolved, .. }), Some(ChildPlan::Want(desired))) =
+        (&plan.verdict, plan.children.first())
+    else {
         return plan;
     };
     let Via::HttpRoute(settings) = &resolved.via else {
         return plan;
     };
-    let Some(live) = find_bridge(ExposureKind::HttpRoute, bucket, facts) else {
+    let live = find_bridge(ExposureKind::HttpRoute, bucket, facts);
+    let Some(live) = live.filter(|live| !is_written_for(bucket, live)) else {
         return plan;
     };
-    let object = read_live(Some(&live));
-    let held = Parent::list(&object);
-    let mut added = settings.parents.clone();
-    added.retain(|parent| !held.contains(parent));
-    let leaves_one = list_accepting(&object, &held).any(|parent| !settings.parents.contains(parent));
-    if added.is_empty() || !leaves_one || resolved.name.len() + PROBE_SUFFIX.len() > MAX_NAME {
+    let wanted = desired.body.get("spec").unwrap_or_default();
+    let asked = list_parents_to_ask(&read_live(Some(&live)), wanted, &settings.parents);
+    if asked.is_empty() || resolved.name.len() + PROBE_SUFFIX.len() > MAX_NAME {
         return plan;
     }
     let probe = ChildRef::new(ExposureKind::HttpRoute, bucket).find_beside(PROBE_SUFFIX, facts);
-    if judge_readiness(&read_live(probe.as_deref()), &added).ready() {
+    if judge_readiness(&read_live(probe.as_deref()), &asked).ready() {
         return remove_probe_last(plan);
     }
     plan_probe(
         bucket,
         resolved,
-        added,
+        asked,
         hostnames_of(ExposureKind::HttpRoute, &live),
     )
+}
+
+/// A difference then comes from admission or another client, and no probe would end it.
+fn is_written_for(bucket: &Bucket, live: &Child) -> bool {
+    let written = live.annotations.get("routewright.dev/applied-generation");
+    written.and_then(|text| text.parse().ok()) == bucket.metadata.generation
+}
+
+/// Lists the wanted parents whose refusal would take the live route from its visitors. A change of protection waits for none.
+fn list_parents_to_ask(live: &Value, wanted: &Value, parents: &[Parent]) -> Vec<Parent> {
+    let (held, spec) = (Parent::list(live), live.get("spec").unwrap_or_default());
+    if list_extensions(spec) != list_extensions(wanted) {
+        return Vec::new();
+    }
+    let serving = Vec::from_iter(list_accepting(live, &held));
+    let leaves_one = serving.iter().any(|parent| !parents.contains(parent));
+    let has_other_rule =
+        list_written(spec) != list_written(wanted) || spec.pointer(BACKENDS) != wanted.pointer(BACKENDS);
+    let asked = parents.iter().filter(|parent| {
+        if serving.contains(parent) {
+            has_other_rule
+        } else {
+            leaves_one
+        }
+    });
+    asked.cloned().collect()
 }
 
 fn plan_probe(

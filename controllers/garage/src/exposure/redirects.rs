@@ -14,7 +14,7 @@ use crate::facts::{Bucket, cluster::port_number, guards::Guards, hostname_labels
 pub const HOSTS_SUFFIX: &str = "-hosts";
 /// Ends the name of the route that redirects plain HTTP.
 pub const HTTPS_SUFFIX: &str = "-https";
-/// Ends the name of the route that tries new parents during a switch.
+/// Ends the name of the route that tries a change before the website gets it.
 pub const PROBE_SUFFIX: &str = "-probe";
 
 const STATUS_CODES: [i32; 5] = [301, 302, 303, 307, 308];

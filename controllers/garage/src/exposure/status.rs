@@ -498,7 +498,7 @@ fn report_probe(
         .0
         .iter()
         .find_map(|probe| judge_route(probe, Some(parents)));
-    let mut own = problem.unwrap_or_else(|| condition(Reason::NotReady, "the route is about to move"));
+    let mut own = problem.unwrap_or_else(|| condition(Reason::NotReady, "the route is about to change"));
     own.message += &describe_serving(&ChildRef::new(kind, bucket), serving);
     let report = Report::new(Outcome::Waiting {
         reason: "route parents",

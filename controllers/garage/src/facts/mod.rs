@@ -17,6 +17,7 @@ pub mod hostname_labels;
 pub(crate) mod key;
 pub(crate) mod kind;
 mod lookup;
+pub(crate) mod protection;
 pub mod reference;
 pub(crate) mod remainder;
 pub(crate) mod restore;

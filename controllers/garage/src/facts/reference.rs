@@ -115,3 +115,8 @@ pub(crate) fn namespace_of(metadata: &ObjectMeta) -> &str {
 pub(crate) fn non_empty(field: &Option<String>) -> Option<&str> {
     field.as_deref().filter(|text| !text.is_empty())
 }
+
+/// Returns `spec.globalAlias`, or else the name of the object.
+pub(crate) fn name_wanted_alias(bucket: &GarageBucket) -> &str {
+    non_empty(&bucket.spec.global_alias).unwrap_or_else(|| name_of(&bucket.metadata))
+}

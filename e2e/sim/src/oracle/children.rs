@@ -77,7 +77,7 @@ fn is_solver(path: &Value) -> bool {
 }
 
 /// All hostnames, one rule, a rewrite as soon as one hostname needs it.
-fn route_spec(wanted: &Wanted<'_>) -> Value {
+pub(super) fn route_spec(wanted: &Wanted<'_>) -> Value {
     let backend = &wanted.backend;
     let mut reference = json!({
         "group": backend.group, "kind": backend.kind, "name": backend.name, "weight": 1,
@@ -123,7 +123,7 @@ pub(super) fn normal_parent(parent: &Value, namespace: &str) -> Value {
 }
 
 /// The live spec with the defaults of the API server written out.
-fn normal_route(route: Object<'_>) -> Value {
+pub(super) fn normal_route(route: Object<'_>) -> Value {
     let mut spec = route.spec().clone();
     let namespace = route.namespace();
     let parents = list(&spec, "/parentRefs").iter();

@@ -391,9 +391,15 @@ fn judge_claimed(world: &World<'_>, flags: &Flags, wanted: &Wanted<'_>, judgemen
         let row = Refusal::kept(Said::new("False", "HostnameTaken", &hostnames));
         return judge_refused(world, flags, bucket, wanted.kind, &[row], judgement);
     }
+    if wanted.kind == Kind::Ingress && keeps_class(world, flags, wanted) {
+        let row = Refusal::kept(Said::failed(&["no such IngressClass"]));
+        return judge_refused(world, flags, bucket, wanted.kind, &[row], judgement);
+    }
     if wanted.kind == Kind::HttpRoute {
         let route = find_standing(world, flags, bucket, wanted.kind);
-        let awaited = route.map_or_else(Vec::new, |route| switches::list_awaited(bucket, route));
+        let awaited = route.map_or_else(Vec::new, |route| {
+            switches::list_awaited(route, &children::route_spec(wanted))
+        });
         switches::judge_probe(bucket, find_probe(world, bucket), &awaited, judgement);
         if let Some(route) = route.filter(|_| !awaited.is_empty()) {
             switches::judge_mentioned(bucket, route, judgement);
@@ -420,6 +426,22 @@ fn judge_claimed(world: &World<'_>, flags: &Flags, wanted: &Wanted<'_>, judgemen
             &warning,
             message,
         );
+    }
+}
+
+/// Whether the spec names a missing class, while the live Ingress still has one that a controller could serve.
+fn keeps_class(world: &World<'_>, flags: &Flags, wanted: &Wanted<'_>) -> bool {
+    let named = text(wanted.settings, "/ingressClassName");
+    flags.namespaces.is_none()
+        && named.is_some_and(|name| world.get(NETWORKING, "IngressClass", "", name).is_none())
+        && find_standing(world, flags, wanted.bucket, wanted.kind)
+            .is_some_and(|child| has_class(world, child))
+}
+
+fn has_class(world: &World<'_>, child: Object<'_>) -> bool {
+    match text(child.spec(), "/ingressClassName") {
+        Some(name) => world.get(NETWORKING, "IngressClass", "", name).is_some(),
+        None => child.annotation("kubernetes.io/ingress.class").is_some(),
     }
 }
 
@@ -576,8 +598,11 @@ fn resolve<'a>(
 /// An ExtensionRef lacks consent under a limit, or a private site has lost the whole field.
 fn bad_filters(world: &World<'_>, flags: &Flags, bucket: Object<'_>, kind: Kind) -> Option<Refusal> {
     let is_private = find_standing(world, flags, bucket, kind)
-        .is_some_and(|child| child.annotation("routewright.dev/fenced-by").is_some());
-    let is_lost = is_private && at(bucket.spec(), "/websiteExposure/gateway/filters").is_null();
+        .is_some_and(|child| child.annotation("routewright.dev/fenced-by").is_some())
+        || bucket.annotation("routewright.dev/private-website").is_some();
+    let is_lost = is_private
+        && kind == Kind::HttpRoute
+        && at(bucket.spec(), "/websiteExposure/gateway/filters").is_null();
     let is_refused = flags.require_hostname_labels && switches::wants_protection(bucket);
     (is_lost || is_refused).then(|| Refusal::kept(Said::failed(&["gateway.filters"])))
 }
@@ -932,10 +957,7 @@ fn judge_wanted(world: &World<'_>, flags: &Flags, wanted: &Wanted<'_>, judgement
 
 /// The condition warns exactly if the live Ingress has no class that a controller could serve.
 fn judge_class(world: &World<'_>, bucket: Object<'_>, child: Object<'_>, judgement: &mut Judgement) {
-    let has_class = match text(child.spec(), "/ingressClassName") {
-        Some(name) => world.get(NETWORKING, "IngressClass", "", name).is_some(),
-        None => child.annotation("kubernetes.io/ingress.class").is_some(),
-    };
+    let has_class = has_class(world, child);
     let message = bucket
         .condition(CONDITION)
         .and_then(|found| text(found, "/message"))

@@ -8,7 +8,7 @@ use super::{
     snapshot::{Object, at, condition, list, text},
 };
 
-/// Ends the name of the route that tries new parents.
+/// Ends the name of the route that tries a change.
 pub(crate) const PROBE: &str = "-probe";
 
 pub(super) fn list_filters<'a>(bucket: Object<'a>) -> &'a [Value] {
@@ -62,25 +62,37 @@ pub(super) fn judge_mentioned(bucket: Object<'_>, child: Object<'_>, judgement: 
     );
 }
 
-/// Lists the new parents of a route that would leave a parent which has accepted it.
-pub(super) fn list_awaited(bucket: Object<'_>, route: Object<'_>) -> Vec<Value> {
-    let normalise = |parents: &[Value]| -> Vec<Value> {
-        parents
-            .iter()
-            .map(|parent| normal_parent(parent, route.namespace()))
+/// Lists the parents that must accept a probe before the route becomes `wanted`: the others if it would leave one that has
+/// accepted it, and those that have if its backend or filters change. A change of protection waits for none.
+pub(super) fn list_awaited(route: Object<'_>, wanted: &Value) -> Vec<Value> {
+    let live = children::normal_route(route);
+    let select = |spec: &Value, types: &[&str]| -> Vec<Value> {
+        let filters = list(spec, "/rules/0/filters").iter();
+        filters
+            .filter(|one| types.iter().any(|type_| one["type"] == *type_))
+            .cloned()
             .collect()
     };
-    let held = normalise(list(route.spec(), "/parentRefs"));
-    let wanted = normalise(list(bucket.spec(), "/websiteExposure/gateway/parentRefs"));
-    let leaves_one = list(route.status(), "/parents").iter().any(|entry| {
-        let parent = normal_parent(&entry["parentRef"], route.namespace());
-        let is_accepted = condition(entry, "Accepted").is_some_and(|found| found["status"] == "True");
-        is_accepted && held.contains(&parent) && !wanted.contains(&parent)
+    let differs = |types: &[&str]| select(&live, types) != select(wanted, types);
+    let accepted = list(route.status(), "/parents").iter();
+    let accepted =
+        accepted.filter(|entry| condition(entry, "Accepted").is_some_and(|found| found["status"] == "True"));
+    let mut serving =
+        Vec::from_iter(accepted.map(|entry| normal_parent(&entry["parentRef"], route.namespace())));
+    serving.retain(|parent| list(&live, "/parentRefs").contains(parent));
+    let mut parents = list(wanted, "/parentRefs").to_vec();
+    let leaves_one = serving.iter().any(|parent| !parents.contains(parent));
+    let has_other_rule = differs(&["ResponseHeaderModifier", "CORS"])
+        || at(&live, "/rules/0/backendRefs") != at(wanted, "/rules/0/backendRefs");
+    parents.retain(|parent| {
+        if serving.contains(parent) {
+            has_other_rule
+        } else {
+            leaves_one
+        }
     });
-    wanted
-        .into_iter()
-        .filter(|parent| leaves_one && !held.contains(parent))
-        .collect()
+    parents.retain(|_| !differs(&["ExtensionRef"]));
+    parents
 }
 
 /// A probe stands exactly while parents are awaited. It has only those, and they have not all accepted it.

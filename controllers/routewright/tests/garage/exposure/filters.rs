@@ -50,12 +50,16 @@ async fn the_filters_follow_the_rewrite_of_the_host_and_stay_off_the_redirects()
 async fn an_unusable_filter_names_its_field_and_leaves_the_route() {
     for (filters, words) in [
         (
-            json!([{"type": "CORS"}]),
+            json!([{"type": "CORS"}, login()]),
             "filters[0] has the type CORS: set cors",
         ),
         (
-            json!([caching(), caching()]),
-            "filters[1] repeats the type ResponseHeaderModifier",
+            json!([login(), {"type": "ResponseHeaderModifier", "responseHeaderModifier": {"set": [{"name": "A", "value": "b\n"}]}}]),
+            "filters[1] has a line break",
+        ),
+        (
+            json!([login(), caching(), caching()]),
+            "filters[2] repeats the type ResponseHeaderModifier",
         ),
         (
             json!([{"type": "ExtensionRef"}]),
@@ -155,7 +159,7 @@ async fn under_any_limit_an_extension_needs_consent_and_a_new_limit_opens_nothin
     let objects = [cluster(), bucket(with(json!([caching(), login()])))];
     let mut story = Story::begin(true, &limited, objects).await;
     let words =
-        "filters[1] names the kind \"AuthenticationFilter.routewright.dev\", which is not allowed here";
+        "filters[1] names the kind \"AuthenticationFilter.routewright.dev\", which needs consent here";
     assert!(story.says().contains(words), "{}", story.says());
     assert!(list_routes(&story).is_empty());
 

@@ -179,14 +179,57 @@ async fn taking_a_switch_back_removes_the_probe_and_never_touches_the_route() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn adding_or_removing_a_parent_needs_no_probe() {
+async fn a_parent_is_added_at_once_and_the_only_serving_one_stays() {
     let mut story = serve(by_route()).await;
-    for parents in [
-        json!([{"name": "public"}, {"name": "inner"}]),
-        json!([{"name": "inner"}]),
+    let both = json!({"gateway": {"parentRefs": [{"name": "public"}, {"name": "iner"}]}});
+    assert_eq!(
+        change(&mut story, both).await[0],
+        "APPLY httproutes blog-website -> 200"
+    );
+    assert_eq!(list_routes(&story), [ROUTE]);
+    let route = story.route();
+    change(&mut story, on(json!({"name": "iner"}))).await;
+    assert!(story.says().ends_with(STAYS), "{}", story.says());
+    assert_eq!(story.route(), route);
+    assert_eq!(
+        change(&mut story, by_route()).await[0],
+        "APPLY httproutes blog-website -> 200"
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn another_backend_or_filter_reaches_a_served_route_only_after_its_probe() {
+    let headers = json!({"type": "ResponseHeaderModifier", "responseHeaderModifier": {"remove": ["Server"]}});
+    for exposure in [
+        json!({"backendRef": {"name": "garage", "port": 1}}),
+        json!({"gateway": {"filters": [headers]}}),
     ] {
-        let calls = change(&mut story, json!({"gateway": {"parentRefs": parents}})).await;
-        assert_eq!(calls[0], "APPLY httproutes blog-website -> 200");
+        let mut story = serve(by_route()).await;
+        let spec = story.route().unwrap()["spec"].take();
+        change(&mut story, exposure).await;
+        assert!(story.says().ends_with(STAYS), "{}", story.says());
+        assert_eq!(story.route().unwrap()["spec"], spec);
+        accept(&mut story, PROBE).await;
+        assert_ne!(story.route().unwrap()["spec"], spec);
         assert_eq!(list_routes(&story), [ROUTE]);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_served_ingress_waits_for_its_new_class() {
+    let mut story = Story::exposed(by_ingress()).await;
+    let ingress = story.ingress();
+    change(&mut story, json!({"ingress": {"ingressClassName": "inner"}})).await;
+    let says = story.says();
+    assert!(
+        says.starts_with("False/") && says.contains("no such IngressClass"),
+        "{says}"
+    );
+    assert_eq!(story.ingress(), ingress);
+    story.server.create(
+        json!({"apiVersion": "networking.k8s.io/v1", "kind": "IngressClass",
+        "metadata": {"name": "inner"}, "spec": {"controller": "example.org/controller"}}),
+    );
+    story.settle().await;
+    assert_eq!(story.ingress().unwrap()["spec"]["ingressClassName"], "inner");
 }

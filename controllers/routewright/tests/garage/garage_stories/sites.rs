@@ -290,3 +290,47 @@ async fn an_index_document_with_a_leading_slash_means_the_key_without_it() {
     world.ready(blog_with(json!({"website": website}))).await;
     assert_eq!(held(&world)["website"]["indexDocument"], "home.html");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_private_site_that_loses_its_filters_and_its_route_gets_no_open_route() {
+    let (world, server) = (World::new(), server(true));
+    let login = json!({"type": "ExtensionRef", "extensionRef": {"group": "example.org", "kind": "Login", "name": "staff"}});
+    let gateway = json!({"parentRefs": [{"name": "public"}], "filters": [login]});
+    let site = blog_with(json!({"websiteExposure": {"gateway": gateway, "backendRef": {"name": "garage"}}}));
+    for object in [token(TOKEN), handle(), site] {
+        put(&server, object);
+    }
+    let mut options = flags();
+    options.enable_gateway_api = true;
+    let mut story = Story::beside(server, &options, Some(world.access())).await;
+    story.stop().await;
+    story.edit(json!({"spec": {"websiteExposure": {"gateway": {"filters": null}}}}));
+    assert!(story.server.delete("HTTPRoute", "web", "blog-website"));
+    story.restart(&options).await;
+    assert!(story.says().contains("write filters: []"), "{}", story.says());
+    assert_eq!(story.route(), None);
+
+    for filters in [json!([]), Value::Null] {
+        edit_spec(
+            &mut story,
+            json!({"websiteExposure": {"gateway": {"filters": filters}}}),
+        )
+        .await;
+        assert!(story.says().starts_with("False/NotReady"), "{}", story.says());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_bucket_that_waits_for_an_alias_gets_it_when_the_holder_is_deleted() {
+    let world = World::new();
+    let mut story = world.ready(blog()).await;
+    let mut heir = blog_with(json!({"globalAlias": "blog"}));
+    heir["metadata"]["name"] = json!("heir");
+    put(&story.server, heir);
+    let read = |story: &Story| ready_of(story.server.get("GarageBucket", "web", "heir").as_ref());
+    story.settle().await;
+    assert!(read(&story).starts_with("False/AliasTaken"), "{}", read(&story));
+    delete(&story);
+    after(&mut story, 60).await;
+    assert!(read(&story).starts_with("True/"), "{}", read(&story));
+}

@@ -1,0 +1,38 @@
+//! Whether a bucket's website is private. An ExtensionRef counts as protection, because its meaning is unknown here. Pure.
+
+use kube::ResourceExt as _;
+use serde_json::Value;
+
+use super::Bucket;
+
+/// Marks a bucket whose spec had an ExtensionRef. It outlasts the route, and an older CRD that drops the filters.
+pub(crate) const PRIVATE_ANNOTATION: &str = "routewright.dev/private-website";
+
+/// An invalid entry counts too.
+pub(crate) fn is_extension(filter: &Value) -> bool {
+    filter.get("type").is_some_and(|type_| type_ == "ExtensionRef") || filter.get("extensionRef").is_some()
+}
+
+/// Counts the ExtensionRefs of the spec. Returns `None` if it lacks the field `filters`.
+pub(crate) fn count_extensions(bucket: &Bucket) -> Option<usize> {
+    let filters = Value::from(bucket.additions().filters.clone()?);
+    Some(
+        filters
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter(|one| is_extension(one))
+            .count(),
+    )
+}
+
+pub(crate) fn is_marked_private(bucket: &Bucket) -> bool {
+    bucket.annotations().contains_key(PRIVATE_ANNOTATION)
+}
+
+/// Whether the bucket should have [`PRIVATE_ANNOTATION`]. Only a list of filters, or the end of the route, removes it.
+pub(crate) fn needs_mark(bucket: &Bucket) -> bool {
+    let has_route =
+        (bucket.spec.website_exposure.as_ref()).is_some_and(|exposure| exposure.gateway.is_some());
+    count_extensions(bucket).map_or_else(|| has_route && is_marked_private(bucket), |count| count > 0)
+}

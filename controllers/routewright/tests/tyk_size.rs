@@ -28,7 +28,7 @@ use routewright::cli::translate::{Output, answer_for, input::Source, render};
 use routewright_tyk::{
     Settings,
     client::{Bundle, Listed, StoredCertificate, TykClient, TykError, http::Dial},
-    sync::{Connector, Discovery, Done, Fleets, Replica, Roster, Standing, Syncing as _},
+    sync::{Connector, Discovery, Done, Fleets, Replica, Roster, Standing},
     verdict::{CertificateUse, Connection, Mode},
 };
 use serde_json::{Value, json};

@@ -23,6 +23,7 @@ use routewright_tyk::{
     installation::extension::{Extension, Extensions},
     metrics::TykMeter,
     objects::Key,
+    sync::SyncSettings,
 };
 use routewright_tyk_double::Double;
 use serde_json::Value;
@@ -410,7 +411,11 @@ impl World {
                     let pools = Pools::new(None, Limits::default()).expect("no bundle, no error");
                     let pools = Arc::new(pools.through(wire.clone()));
                     let meter = TykMeter::new(&context.metrics);
-                    controllers::build_leader_reach(context, DOMAIN, pools, drifted, meter)
+                    let settings = SyncSettings {
+                        meter,
+                        ..SyncSettings::default()
+                    };
+                    controllers::build_leader_reach(context, DOMAIN, pools, drifted, settings)
                 })),
             };
             let app = routewright::app::start(client, leadership.clone(), metrics, &options, overrides)

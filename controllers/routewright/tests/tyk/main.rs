@@ -7,10 +7,12 @@
     clippy::print_stdout
 )]
 
+mod operator;
 mod transparency;
 mod tyk_extensions;
 mod tyk_resources;
 mod tyk_route;
+mod tyks;
 
 use routewright_fixtures::{skip, tls};
 use routewright_operator_fixtures::{process, real_garage, support, tyk_burst, tyk_objects};

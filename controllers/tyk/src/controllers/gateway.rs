@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     index::{Answer, Index, WatchedGateway},
-    sync::{REPLICAS_IN_SYNC, Syncing},
+    sync::{Fleets, REPLICAS_IN_SYNC},
     verdict::{Connection, GatewayVerdict, ListenerVerdict, PlaneDemand},
 };
 
@@ -50,7 +50,7 @@ const LISTENER_LIMITS: Limits = Limits {
     conditions: 8,
 };
 
-pub(super) struct GatewayController(pub Index, pub Arc<dyn Syncing>, pub Handshakes);
+pub(super) struct GatewayController(pub Index, pub Arc<Fleets>, pub Handshakes);
 
 impl Controller for GatewayController {
     type Object = WatchedGateway;

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     index::{Answer, Index, WatchedClass},
-    sync::{REPLICAS_IN_SYNC, Syncing},
+    sync::{Fleets, REPLICAS_IN_SYNC},
     verdict::ClassVerdict,
 };
 
@@ -39,7 +39,7 @@ pub const FINALIZER: &str = "gateway-exists-finalizer.gateway.networking.k8s.io"
 pub(super) struct ClassController {
     pub index: Index,
     pub health: ConnectionHealth,
-    pub sync: Arc<dyn Syncing>,
+    pub sync: Arc<Fleets>,
 }
 
 impl Controller for ClassController {

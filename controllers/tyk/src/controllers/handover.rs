@@ -7,14 +7,14 @@ use tracing::warn;
 
 use crate::{
     contexts::Record,
-    sync::{LostRequest, Syncing},
+    sync::{Fleets, LostRequest},
 };
 
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 const RETRY_AFTER: Duration = Duration::from_secs(10);
 
 /// Never ends. Sends a request only when the list changes.
-pub(super) async fn record_lost(sync: Arc<dyn Syncing>, record: Arc<dyn Record>) {
+pub(super) async fn record_lost(sync: Arc<Fleets>, record: Arc<dyn Record>) {
     let mut recorded = BTreeSet::new();
     loop {
         sleep(LOOK_EVERY).await;

@@ -19,7 +19,7 @@ use crate::{
     client::{TykError, TykErrorClass},
     index::{Answer, Index, WatchedGateway},
     objects::{Key, parse_keyless},
-    sync::{Done, Job, PackedApi, Syncing, Trouble, Untouched},
+    sync::{Done, Fleets, Job, PackedApi, Trouble, Untouched},
     translate::{Owner, certificate_id, identify_port, list_embedded, translate_port},
     verdict::{CertificateUse, Connection, GatewayPorts, PortDemand},
 };
@@ -64,7 +64,7 @@ type Bundles = BTreeMap<CertificateUse, Arc<str>>;
 #[derive(Clone)]
 pub(super) struct PortEffects {
     index: Index,
-    sync: Arc<dyn Syncing>,
+    sync: Arc<Fleets>,
     handshakes: Handshakes,
     controller: String,
     /// The embedded certificates of each Gateway, so that a change of one listener reads only its own Secret.
@@ -72,12 +72,7 @@ pub(super) struct PortEffects {
 }
 
 impl PortEffects {
-    pub(super) fn new(
-        index: Index,
-        sync: Arc<dyn Syncing>,
-        handshakes: Handshakes,
-        controller: String,
-    ) -> Self {
+    pub(super) fn new(index: Index, sync: Arc<Fleets>, handshakes: Handshakes, controller: String) -> Self {
         Self {
             index,
             sync,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use reconcile_kit::{Condition, Object, Report};
 
 use crate::{
-    sync::{FleetReport, REPLICAS_IN_SYNC, Syncing},
+    sync::{FleetReport, Fleets, REPLICAS_IN_SYNC},
     verdict::Connection,
 };
 
@@ -14,7 +14,7 @@ use crate::{
 pub(super) fn report_replicas(
     report: &mut Report,
     object: &impl Object,
-    sync: &dyn Syncing,
+    sync: &Fleets,
     connections: &[Arc<Connection>],
 ) {
     let reports: Vec<FleetReport> = connections.iter().map(|one| sync.report(one)).collect();

@@ -11,13 +11,13 @@ use crate::{
     },
     contexts::{KubeConnector, KubeContexts, KubeDiscovery},
     metrics::TykMeter,
-    sync::{self, Contexts, Drifted, Fleets, Syncing},
+    sync::{Contexts, Drifted, Fleets, SyncSettings},
 };
 
 /// The access of routes to Tyk.
 pub struct Reach {
     /// Runs the jobs.
-    pub sync: Arc<dyn Syncing>,
+    pub sync: Arc<Fleets>,
     /// Resolves the contexts that no Gateway leads to.
     pub contexts: Arc<dyn Contexts>,
 }
@@ -37,8 +37,12 @@ pub fn connect_by_http(
     // All clients share the connection pools.
     let pools = Arc::new(Pools::new(extra_ca, Limits::default())?);
     let cluster_domain = cluster_domain.to_owned();
+    let settings = SyncSettings {
+        meter,
+        ..SyncSettings::default()
+    };
     Ok(Arc::new(move |context: &Context, drifted: Drifted| {
-        build_leader_reach(context, &cluster_domain, pools.clone(), drifted, meter.clone())
+        build_leader_reach(context, &cluster_domain, pools.clone(), drifted, settings.clone())
     }))
 }
 
@@ -48,7 +52,7 @@ pub fn build_leader_reach(
     cluster_domain: &str,
     pools: Arc<Pools>,
     drifted: Drifted,
-    meter: TykMeter,
+    settings: SyncSettings,
 ) -> Reach {
     pools.pause_with(&context.leadership);
     let [writer, keeper] = std::array::from_fn(|_| context.leadership.clone());
@@ -57,7 +61,7 @@ pub fn build_leader_reach(
         may_continue: Arc::new(move || keeper.may_continue()),
     };
     let cluster = (&context.client, &context.hub, cluster_domain);
-    assemble_reach(cluster, pools, fence, drifted, meter)
+    assemble_reach(cluster, pools, fence, drifted, settings)
 }
 
 /// Builds the access to Tyk for a process that writes only while `may_write` holds.
@@ -66,13 +70,13 @@ pub fn build_reach(
     pools: Arc<Pools>,
     may_write: MayWrite,
     drifted: Drifted,
-    meter: TykMeter,
+    settings: SyncSettings,
 ) -> Reach {
     let fence = Fence {
         may_continue: Arc::clone(&may_write),
         may_write,
     };
-    assemble_reach(cluster, pools, fence, drifted, meter)
+    assemble_reach(cluster, pools, fence, drifted, settings)
 }
 
 struct Fence {
@@ -87,13 +91,9 @@ fn assemble_reach(
     pools: Arc<Pools>,
     fence: Fence,
     drifted: Drifted,
-    meter: TykMeter,
+    settings: SyncSettings,
 ) -> Reach {
-    let connector = KubeConnector::new(client.clone(), pools, fence.may_write, meter.clone());
-    let settings = sync::SyncSettings {
-        meter,
-        ..sync::SyncSettings::default()
-    };
+    let connector = KubeConnector::new(client.clone(), pools, fence.may_write, settings.meter.clone());
     let fleets = Fleets::new(Arc::new(connector), drifted, fence.may_continue, settings);
     let discovery = KubeDiscovery {
         hub: hub.clone(),

@@ -42,7 +42,7 @@ use crate::{
     },
     installation::extension::Extension,
     objects::{Key, Kind},
-    sync::{Prober, Routes, Syncing},
+    sync::{Fleets, Routes},
     verdict::Connection,
 };
 
@@ -117,9 +117,7 @@ pub fn register(mut operator: Operator, options: &Options, reach: NewReach) -> O
     if options.enabled && options.settings.manages_data_planes {
         operator = wiring.register_data_planes(operator);
     }
-    if let Some(prober) = sync.prober() {
-        operator = wiring.register_contexts(operator, prober);
-    }
+    operator = wiring.register_contexts(operator, Arc::clone(&sync));
     if has(Extension::GrpcRoutes) {
         operator = wiring.register_grpc_routes(operator, &effects);
     }
@@ -215,7 +213,7 @@ impl Wiring<'_> {
             .waits_for(move || index.ready().boxed())
     }
 
-    fn register_classes(&self, operator: Operator, sync: &Arc<dyn Syncing>) -> Operator {
+    fn register_classes(&self, operator: Operator, sync: &Arc<Fleets>) -> Operator {
         let builder = operator.controller(ClassController {
             index: self.index.clone(),
             health: self.health.clone(),
@@ -226,8 +224,8 @@ impl Wiring<'_> {
             .status(gatewayclass::CONTRACT)
     }
 
-    fn register_contexts(&self, operator: Operator, prober: Arc<dyn Prober>) -> Operator {
-        let (effects, health) = (self.build_context_effects(prober), self.health.clone());
+    fn register_contexts(&self, operator: Operator, sync: Arc<Fleets>) -> Operator {
+        let (effects, health) = (self.build_context_effects(sync), self.health.clone());
         let builder = operator.controller(ContextController(self.index.clone()));
         let builder = self.attach_to_index(builder, &self.caches.contexts);
         let on_crd = builder.enqueue_affected(|_, _| false, |_, _| true);
@@ -241,12 +239,12 @@ impl Wiring<'_> {
     }
 
     /// Connects the probes: the index and sync trigger them, and they trigger the classes.
-    fn build_context_effects(&self, prober: Arc<dyn Prober>) -> ContextEffects {
+    fn build_context_effects(&self, sync: Arc<Fleets>) -> ContextEffects {
         let [changed, doubted] = std::array::from_fn(|_| self.context.queue::<ContextController>());
         self.index
             .listen(Box::new(move |changes| enqueue(&changed, &changes.contexts)));
         let health = self.health.clone();
-        prober.listen(Box::new(move |link, is_up| {
+        sync.listen_to_links(Box::new(move |link, is_up| {
             enqueue(&doubted, &health.record_hint(link, is_up))
         }));
         let (queue, classes) = (
@@ -254,14 +252,14 @@ impl Wiring<'_> {
             self.caches.classes.clone(),
         );
         ContextEffects {
-            prober,
+            sync,
             health: self.health.clone(),
             schema: InstalledSchema::new(&self.context),
             enqueue_classes: Box::new(move || queue.push_all(&classes.store())),
         }
     }
 
-    fn register_gateways(&self, operator: Operator, sync: &Arc<dyn Syncing>) -> Operator {
+    fn register_gateways(&self, operator: Operator, sync: &Arc<Fleets>) -> Operator {
         let builder = operator.controller(GatewayController(
             self.index.clone(),
             Arc::clone(sync),
@@ -272,7 +270,7 @@ impl Wiring<'_> {
             .status(gateway::CONTRACT)
     }
 
-    fn register_ports(&self, operator: Operator, sync: &Arc<dyn Syncing>) -> Operator {
+    fn register_ports(&self, operator: Operator, sync: &Arc<Fleets>) -> Operator {
         let (index, name) = (self.index.clone(), self.options.settings.controller_name.clone());
         let effects = PortEffects::new(index.clone(), Arc::clone(sync), self.handshakes.clone(), name);
         self.attach_to_index(
@@ -449,7 +447,7 @@ impl Wiring<'_> {
 
     /// A changed class can unblock routes, and can lead to a Tyk that still holds the APIs of deleted routes.
     /// A Tyk without routes needs its marker, so every new connection is announced.
-    fn follow_classes(&self, effects: Arc<RouteEffects>, sync: Arc<dyn Syncing>) {
+    fn follow_classes(&self, effects: Arc<RouteEffects>, sync: Arc<Fleets>) {
         let (index, routes) = (self.index.clone(), self.routes.clone());
         let swept = Mutex::new(Vec::new());
         self.index.listen(Box::new(move |changes| {

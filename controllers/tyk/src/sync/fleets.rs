@@ -1,4 +1,4 @@
-//! The fleets of a process, one for each Tyk, behind the interface that reconciles use.
+//! The fleets of a process, one for each Tyk. Reconciles reach sync only through these methods.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -6,15 +6,13 @@ use std::{
     time::Duration,
 };
 
-use async_trait::async_trait;
 use futures::future::join_all;
 use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::time::Instant;
 
 use super::{
-    Connector, Done, Drifted, FleetReport, Job, Listing, LostRequest, Prober, Routes, SyncSettings, Syncing,
-    Untouched,
+    Connector, Done, Drifted, FleetReport, Job, Listing, LostRequest, Routes, SyncSettings, Untouched,
     apply::fenced_error,
     converge::{list_member, read_member},
     fleet::Fleet,
@@ -63,7 +61,7 @@ impl Drop for Supervised {
 
 /// The fleets of a process. They start when a connection is first used, and end with this value.
 pub struct Fleets {
-    seams: Seams,
+    pub(super) seams: Seams,
     discovery: Option<Arc<dyn Discovery>>,
     fleets: Mutex<BTreeMap<FleetKey, Supervised>>,
     term_began: Mutex<Instant>,
@@ -181,9 +179,10 @@ async fn await_answer<T>(fleet: &Fleet, answer: impl Fn() -> Option<T>) -> Resul
     Err(fenced_error())
 }
 
-#[async_trait]
-impl Syncing for Fleets {
-    async fn submit(&self, connection: &Arc<Connection>, job: Job) -> Done {
+impl Fleets {
+    /// Makes a job the desired state of its route, and waits for the answer of the members. Dropping the future ends only the
+    /// wait. Handing in the same job again costs no request, unless it has failed.
+    pub async fn submit(&self, connection: &Arc<Connection>, job: Job) -> Done {
         let answer = async {
             let fleet = self.open(connection)?;
             fleet.publish(connection, &job);
@@ -192,7 +191,10 @@ impl Syncing for Fleets {
         answer.await.unwrap_or_else(|error| job.fail(&error))
     }
 
-    async fn reach(&self, connection: &Arc<Connection>, route: &Key) -> Result<(), TykError> {
+    /// Checks that a Tyk answers on the connection. Called before a route records its first ids there, so that the operator
+    /// does not keep looking for APIs at a mistyped URL. Costs a request only while the answer is unknown. A route that gets
+    /// `Err` is notified when the answer changes.
+    pub async fn reach(&self, connection: &Arc<Connection>, route: &Key) -> Result<(), TykError> {
         // Without the lease, the job fails as fenced.
         let Ok(fleet) = self.open(connection) else {
             return Ok(());
@@ -205,11 +207,13 @@ impl Syncing for Fleets {
             .inspect_err(|_| drop(state.unreached.insert(route.clone(), context.clone())))
     }
 
-    async fn read_bundle(&self, used: &CertificateUse) -> Result<Bundle, TykError> {
+    /// Reads a certificate with its key, for a document that embeds them. See [`Connector::bundle`].
+    pub async fn read_bundle(&self, used: &CertificateUse) -> Result<Bundle, TykError> {
         self.seams.connector.bundle(used).await
     }
 
-    async fn find_client(&self, connection: &Arc<Connection>) -> Result<Arc<dyn TykClient>, TykError> {
+    /// Returns the client of a member that answers, for a call that any member can serve. Fails if none answers.
+    pub async fn find_client(&self, connection: &Arc<Connection>) -> Result<Arc<dyn TykClient>, TykError> {
         let fleet = self.open(connection)?;
         let find = || {
             let state = fleet.state();
@@ -229,7 +233,8 @@ impl Syncing for Fleets {
         await_answer(&fleet, find).await?
     }
 
-    async fn read_copies(
+    /// Reads one document from every member that is not leaving.
+    pub async fn read_copies(
         &self,
         connection: &Arc<Connection>,
         id: &str,
@@ -240,7 +245,8 @@ impl Syncing for Fleets {
         }
     }
 
-    async fn list_apis(&self, connection: &Arc<Connection>, installation: (String, String)) -> Listing {
+    /// Lists the APIs of an installation (cluster and controllerName) in every member.
+    pub async fn list_apis(&self, connection: &Arc<Connection>, installation: (String, String)) -> Listing {
         let mut listing = Listing::default();
         let members = self.list_staying(connection).await.unwrap_or_else(|error| {
             listing.errors.push(error);
@@ -256,15 +262,21 @@ impl Syncing for Fleets {
         listing
     }
 
-    fn keep(&self, untouched: &Untouched) {
+    /// Learns what a reconcile leaves alone, before its jobs. Replicas that lack a kept API get a copy.
+    pub fn keep(&self, untouched: &Untouched) {
         self.list().iter().for_each(|fleet| fleet.keep(untouched));
     }
 
-    fn forget(&self, route: &Key) {
+    /// Forgets a deleted route: stops checking its documents and removes them from every Tyk in the background, retrying
+    /// until they are gone. A document of another owner stays. If the route comes back, submitting a job that names one of
+    /// these ids cancels the removal of that id at once.
+    pub fn forget(&self, route: &Key) {
         self.list().iter().for_each(|fleet| fleet.forget(route));
     }
 
-    fn known_ids(&self, route: &Key) -> Vec<(Arc<Connection>, BTreeSet<String>)> {
+    /// Returns the route's known ids, with the connection to their Tyk. These are more than the annotation lists if another
+    /// client removed the annotation. Costs no request.
+    pub fn known_ids(&self, route: &Key) -> Vec<(Arc<Connection>, BTreeSet<String>)> {
         let fleets = self.list();
         let known = fleets.iter().map(|fleet| {
             let state = fleet.state();
@@ -273,7 +285,8 @@ impl Syncing for Fleets {
         known.filter(|(_, ids)| !ids.is_empty()).collect()
     }
 
-    fn recall_connection(&self, tyk: &str) -> Option<Arc<Connection>> {
+    /// Returns the connection with which this process last used the Tyk `tyk` ([`Connection::digest`]). Its client outlasts the context.
+    pub fn recall_connection(&self, tyk: &str) -> Option<Arc<Connection>> {
         let fleets = self.list();
         let mut latest = fleets
             .iter()
@@ -281,7 +294,9 @@ impl Syncing for Fleets {
         latest.find(|connection| connection.digest() == tyk)
     }
 
-    fn is_same_tyk(&self, connection: &Connection, tyk: &str) -> bool {
+    /// Whether documents in that Tyk say that the operator wrote them to the Tyk `tyk` ([`Connection::digest`]): then both
+    /// names lead to one Tyk. Costs no request, and knows the documents that this process has read since it leads.
+    pub fn is_same_tyk(&self, connection: &Connection, tyk: &str) -> bool {
         let members = self.find(connection).map(|fleet| fleet.list_members());
         members
             .iter()
@@ -289,43 +304,48 @@ impl Syncing for Fleets {
             .any(|member| member.shared.observed().has_alias(tyk))
     }
 
-    fn owes_removal(&self, route: &Key) -> bool {
+    /// Whether a member that did not count for a route's answer may still have one of its documents.
+    pub fn owes_removal(&self, route: &Key) -> bool {
         self.list().iter().any(|fleet| fleet.state().owes_removal(route))
     }
 
-    fn recall_deleted(&self, uids: Vec<String>) {
+    /// Takes in the uids of deleted routes, whose documents wait for no restore.
+    pub fn recall_deleted(&self, uids: Vec<String>) {
         *self.seams.outside.deleted.lock() = uids.into_iter().collect();
     }
 
-    fn list_lost(&self) -> Option<Vec<LostRequest>> {
+    /// Lists the requests that may still reach a Tyk; `None` while this process does not lead.
+    pub fn list_lost(&self) -> Option<Vec<LostRequest>> {
         let mut lost = self.seams.outside.inherited.lock().clone();
 
         lost.extend(self.list().iter().flat_map(|fleet| fleet.list_lost(OVERDUE)));
         (self.seams.may_write)().then_some(lost)
     }
 
-    fn recall_lost(&self, lost: Vec<LostRequest>) {
+    /// Takes in what [`Self::list_lost`] returned to the previous leader.
+    pub fn recall_lost(&self, lost: Vec<LostRequest>) {
         self.seams.outside.inherit(lost);
     }
 
-    fn begin_term(&self) {
+    /// Forgets what earlier terms as leader have learned about every Tyk: another process may have written since.
+    pub fn begin_term(&self) {
         *self.term_began.lock() = Instant::now();
         self.fleets.lock().clear();
     }
 
-    fn sweep(&self, connection: &Arc<Connection>) {
+    /// Looks after a Tyk even if no route submits a job: it may hold documents of deleted routes, or need its marker. Neither
+    /// happens before [`Self::set_routes`].
+    pub fn sweep(&self, connection: &Arc<Connection>) {
         drop(self.open(connection));
     }
 
-    fn prober(&self) -> Option<Arc<dyn Prober>> {
-        Some(Arc::new(self.seams.clone()))
-    }
-
-    fn set_routes(&self, routes: Arc<dyn Routes>) {
+    /// Sets the source that knows which routes exist. No sweep runs without it.
+    pub fn set_routes(&self, routes: Arc<dyn Routes>) {
         let _ = self.seams.outside.routes.set(routes);
     }
 
-    fn report(&self, connection: &Connection) -> FleetReport {
+    /// Returns how far the replicas behind a connection are. Costs no request.
+    pub fn report(&self, connection: &Connection) -> FleetReport {
         match connection.mode {
             Mode::Dashboard => FleetReport::Single,
             Mode::OpenSource => self
@@ -335,7 +355,8 @@ impl Syncing for Fleets {
         }
     }
 
-    fn listen_to_reports(&self, listener: Box<dyn Fn() + Send + Sync>) {
+    /// Sets the one listener that learns when a report changes. It must return quickly.
+    pub fn listen_to_reports(&self, listener: Box<dyn Fn() + Send + Sync>) {
         let _ = self.seams.outside.report_listener.set(listener);
     }
 }

@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use routewright_tyk::{
     client::{Bundle, TykClient, TykError, TykErrorClass},
     objects::Fingerprint,
-    sync::{Connector, Fleets, SyncSettings, Syncing as _, Trouble},
+    sync::{Connector, Fleets, SyncSettings, Trouble},
     translate::stamp,
     verdict::{CertificateUse, Connection, Mode},
 };

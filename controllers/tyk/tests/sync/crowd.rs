@@ -15,7 +15,7 @@ use futures::future::join_all;
 use routewright_tyk::{
     client::{Bundle, Listed, StoredCertificate, TykClient, TykError, TykErrorClass},
     objects::{Fingerprint, Key},
-    sync::{Connector, Fleets, SyncSettings, Syncing as _},
+    sync::{Connector, Fleets, SyncSettings},
     translate::OasApi,
     verdict::{CertificateUse, Connection, Mode},
 };

@@ -2,7 +2,7 @@
 
 use routewright_tyk::{
     client::{TykError, TykErrorClass},
-    sync::{Done, Syncing as _, Trouble},
+    sync::{Done, Trouble},
     verdict::Mode,
 };
 use routewright_tyk_double::{Double, Fault};

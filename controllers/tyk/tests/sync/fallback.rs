@@ -15,9 +15,7 @@ use routewright_tyk::{
     },
     metrics::TykMeter,
     objects::{Fingerprint, Key},
-    sync::{
-        Connector, Discovery, FleetReport, Fleets, Replica, Roster, Standing, SyncSettings, Syncing as _,
-    },
+    sync::{Connector, Discovery, FleetReport, Fleets, Replica, Roster, Standing, SyncSettings},
     verdict::{CertificateUse, Connection, FleetSettings, Mode},
 };
 use tokio::time::{Instant, sleep, sleep_until};

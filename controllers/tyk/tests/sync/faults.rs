@@ -11,7 +11,7 @@ use std::{
 use routewright_tyk::{
     client::TykErrorClass,
     objects::{Fingerprint, Key},
-    sync::{Fleets, Syncing as _, Trouble},
+    sync::{Fleets, Trouble},
     verdict::{Connection, Mode},
 };
 use routewright_tyk_double::{Fault, Side};

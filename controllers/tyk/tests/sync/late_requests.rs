@@ -1,11 +1,6 @@
 //! Writes and deletions that reach Tyk after their caller has given up, and after a later request.
 
-use routewright_tyk::{
-    objects::Key,
-    sync::{LostRequest, Syncing as _},
-    translate::stamp,
-    verdict::Mode,
-};
+use routewright_tyk::{objects::Key, sync::LostRequest, translate::stamp, verdict::Mode};
 use routewright_tyk_double::{Fault, Handle};
 use serde_json::Value;
 use tokio::time::sleep;

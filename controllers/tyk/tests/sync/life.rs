@@ -339,7 +339,6 @@ async fn without_the_lease_nothing_is_written() {
 
 #[tokio::test(start_paused = true)]
 async fn a_forgotten_route_is_not_looked_at() {
-    use routewright_tyk::sync::Syncing as _;
     let stage = Stage::with(BOTH[0], watchful()).await;
     stage.clean(job("a", vec![api(1, "/a")])).await;
     stage.clean(job("b", vec![api(2, "/b")])).await;

@@ -9,7 +9,7 @@ use std::{
 use routewright_tyk::{
     metrics::TykMeter,
     objects::Key,
-    sync::{Routes, SyncSettings, Syncing as _, Trouble},
+    sync::{Routes, SyncSettings, Trouble},
     translate::{Owner, stamp},
     verdict::{Connection, Mode},
 };

@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use routewright_tyk::{
     client::{Bundle, Listed, StoredCertificate, TykClient, TykError},
     objects::{Fingerprint, Key},
-    sync::{Connector, Done, Fleets, SyncSettings, Syncing as _, Trouble},
+    sync::{Connector, Done, Fleets, SyncSettings, Trouble},
     verdict::{CertificateUse, Connection, Mode},
 };
 use serde_json::Value;

@@ -19,7 +19,7 @@ use routewright_tyk::{
     },
     metrics::TykMeter,
     objects::{Fingerprint, Key},
-    sync::{Connector, Fleets, SyncSettings, Syncing as _},
+    sync::{Connector, Fleets, SyncSettings},
     verdict::{CertificateUse, Connection, Mode},
 };
 use tokio::{

@@ -11,7 +11,7 @@ use routewright_tyk::{
     client::http::{Limits, Pools},
     metrics::TykMeter,
     objects::Key,
-    sync::{Done, FleetReport, Fleets, Job, ReplicaState, Routes, Standing, SyncSettings, Syncing as _},
+    sync::{Done, FleetReport, Fleets, Job, ReplicaState, Routes, Standing, SyncSettings},
     verdict::Connection,
 };
 use routewright_tyk_double::{Double, Fault, Handle, Running};

@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use routewright_tyk::{
     client::{Bundle, Listed, StoredCertificate, TykClient, TykError},
     objects::{Fingerprint, Key},
-    sync::{Connector, Fleets, Job, SyncSettings, Syncing as _, Trouble},
+    sync::{Connector, Fleets, Job, SyncSettings, Trouble},
     translate::{OasApi as Api, stamp},
     verdict::{CertificateUse, Connection, Mode},
 };

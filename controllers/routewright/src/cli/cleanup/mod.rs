@@ -35,8 +35,8 @@ use routewright_tyk::{
     contexts::{open_record, record_name, with_managed_planes},
     controllers::{Reach, build_reach},
     installation::extension::Extensions,
-    metrics::TykMeter,
     objects::Key,
+    sync::SyncSettings,
 };
 
 /// Flags of `cleanup`.
@@ -384,7 +384,7 @@ async fn build_tyk_access(args: &CleanupArgs, client: &Client) -> Result<tyk::Ty
         Arc::new(|| true),
         // No controller runs during cleanup, so notifications are dropped.
         Arc::new(|_| {}),
-        TykMeter::default(),
+        SyncSettings::default(),
     );
     let to_key = |namespace| Key::new(namespace, record_name(&args.instance));
     let record = open_record(client, args.namespace.as_ref().map(to_key));

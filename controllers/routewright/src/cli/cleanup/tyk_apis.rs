@@ -22,7 +22,7 @@ use routewright_tyk::{
     index::cached::WatchedContext,
     installation::markers,
     objects::{Key, OperatorContext, TYK_GROUP, managed::DATA_PLANE_READY},
-    sync::{Contexts, Done, Job, Listing, Syncing, Trouble},
+    sync::{Contexts, Done, Fleets, Job, Listing, Trouble},
     translate::Owner,
     verdict::Connection,
 };
@@ -39,7 +39,7 @@ const CONCURRENT_ROUTES: usize = 32;
 /// The access of a cleanup to Tyk.
 pub struct TykAccess {
     /// Runs the deletions.
-    pub sync: Arc<dyn Syncing>,
+    pub sync: Arc<Fleets>,
     /// Resolves the recorded contexts.
     pub contexts: Arc<dyn Contexts>,
     /// The Tyks that contexts led to while a GatewayClass named them.

@@ -1,11 +1,7 @@
 //! `routewright cleanup --tyk` removes APIs, finalizers, annotations, entries and conditions, and keeps the data of other
 //! clients. A failed delete is reported and does not block the rest.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use fake_apiserver::{ApiServer, Fault, Matcher, ResourceDef, Times, Verb};
@@ -19,10 +15,13 @@ use routewright_tyk::{
     client::{TykError, TykErrorClass},
     contexts::{Record, hash_tyk},
     installation::markers::{ANNOTATION, FINALIZER},
-    objects::{Fingerprint, Key},
-    sync::{Contexts, Done, Job, Secrets, Syncing, Trouble},
+    objects::{Fingerprint, Key, KeyKind},
+    sync::{Contexts, Secrets},
+    translate::{OasApi, Owner, stamp},
     verdict::{Connection, Mode},
 };
+use routewright_tyk_double::Fault as TykFault;
+use routewright_tyk_fixtures::stage::{self, Stage};
 use serde_json::{Value, json};
 
 use crate::support::OPERATOR;
@@ -33,30 +32,44 @@ const A: &str = "aaaaaaaaaaaaaaaaaaaa";
 const B: &str = "bbbbbbbbbbbbbbbbbbbb";
 const C: &str = "cccccccccccccccccccc";
 
-/// A Tyk as the clean-up sees it: ids with the route that owns them, contexts, and what is wrong.
-#[derive(Default)]
+/// The stand-in for Tyk, and the contexts that lead to it.
 struct Tyk {
-    apis: Mutex<BTreeMap<String, String>>,
+    stage: Stage,
     contexts: BTreeSet<String>,
-    /// Calls that fail before it answers.
-    down: Mutex<usize>,
-    jobs: Mutex<Vec<Job>>,
 }
 
 impl Tyk {
-    fn new(contexts: &[&str], apis: &[(&str, &str)]) -> Arc<Self> {
-        let apis = apis
-            .iter()
-            .map(|(id, owner)| (format!("gwapi-{id}"), (*owner).to_owned()));
-        Arc::new(Self {
-            apis: Mutex::new(apis.collect()),
-            contexts: contexts.iter().map(|c| (*c).to_owned()).collect(),
-            ..Self::default()
-        })
+    /// Each API comes with the name of its route in `web`, which for a GRPCRoute begins with `grpc:`.
+    async fn new(contexts: &[&str], apis: &[(&str, &str)]) -> Arc<Self> {
+        let stage = Stage::new(Mode::OpenSource).await;
+        for (id, route) in apis {
+            let owner = Owner {
+                cluster: "here".to_owned(),
+                controller: CONTROLLER.to_owned(),
+                route: match route.strip_prefix("grpc:") {
+                    Some(name) => Key::of_kind(KeyKind::GrpcRoute, "web", name),
+                    None => Key::new("web", *route),
+                },
+                uid: "uid".to_owned(),
+            };
+            let id = format!("gwapi-{id}");
+            let document = stage::document(&id, "a.example.com", &format!("/{id}"), "http://backend");
+            stage
+                .tyk()
+                .create(stamp(OasApi { id, document }, &owner).document);
+        }
+        let contexts = contexts.iter().map(|c| (*c).to_owned()).collect();
+        Arc::new(Self { stage, contexts })
     }
 
     fn ids(&self) -> Vec<String> {
-        self.apis.lock().unwrap().keys().cloned().collect()
+        self.stage.tyk().loaded().into_keys().collect()
+    }
+
+    fn drop_requests(&self, count: usize) {
+        self.stage
+            .tyk()
+            .inject(TykFault::on("", "/").drop_before().times(count));
     }
 }
 
@@ -96,39 +109,9 @@ impl Record for Tyk {
     async fn add(&self, _: &Connection) {}
 }
 
-#[async_trait]
-impl Syncing for Tyk {
-    async fn submit(&self, _: &Arc<Connection>, job: Job) -> Done {
-        let mut done = Done::default();
-        let mut down = self.down.lock().unwrap();
-        for id in &job.remove {
-            let mut apis = self.apis.lock().unwrap();
-            let trouble = if *down > 0 {
-                Trouble::Failed(TykError::new(TykErrorClass::Unreachable, "connection refused"))
-            } else {
-                match apis.get(id) {
-                    Some(owner) if *owner != job.owner.route.to_string() => {
-                        Trouble::Foreign { owner: owner.clone() }
-                    }
-                    _ => {
-                        apis.remove(id);
-                        continue;
-                    }
-                }
-            };
-            done.remaining.insert(id.clone(), trouble);
-        }
-        *down = down.saturating_sub(1);
-        self.jobs.lock().unwrap().push(job);
-        done
-    }
-
-    fn forget(&self, _: &Key) {}
-}
-
 fn way(tyk: &Arc<Tyk>) -> TykAccess {
     TykAccess {
-        sync: Arc::<Tyk>::clone(tyk),
+        sync: Arc::new(tyk.stage.again().actors),
         contexts: Arc::<Tyk>::clone(tyk),
         record: Arc::<Tyk>::clone(tyk),
         cluster: "here".to_owned(),
@@ -239,7 +222,7 @@ async fn run(server: &ApiServer, tyk: &Arc<Tyk>) -> Report {
 async fn apis_finalizers_memory_and_own_entries_go_and_no_others() {
     // Given two routes of the operator, one also another controller's, and one that is only another controller's
     let server = server();
-    let tyk = Tyk::new(&["tyk/edge"], &[(A, "web/one"), (B, "web/one"), (C, "web/two")]);
+    let tyk = Tyk::new(&["tyk/edge"], &[(A, "one"), (B, "one"), (C, "two")]).await;
     let foreign = entry("example.org/other", "elsewhere");
     let own = entry(CONTROLLER, "public");
     route(
@@ -260,8 +243,6 @@ async fn apis_finalizers_memory_and_own_entries_go_and_no_others() {
     let report = run(&server, &tyk).await;
     // Then the APIs are deleted in the name of their routes
     assert_eq!(tyk.ids(), Vec::<String>::new());
-    let owner = tyk.jobs.lock().unwrap()[0].owner.clone();
-    assert_eq!((owner.cluster.as_str(), owner.uid.is_empty()), ("here", false));
     // And finalizer, memory and entries are gone, and what others wrote is there to the byte
     for (name, finalizers) in [
         ("one", json!([THEIRS])),
@@ -322,7 +303,7 @@ async fn apis_finalizers_memory_and_own_entries_go_and_no_others() {
 #[tokio::test(start_paused = true)]
 async fn with_keep_apis_only_what_holds_objects_goes() {
     let server = server();
-    let tyk = Tyk::new(&["tyk/edge"], &[(A, "web/one")]);
+    let tyk = Tyk::new(&["tyk/edge"], &[(A, "one")]).await;
     let own = entry(CONTROLLER, "public");
     route(
         &server,
@@ -354,8 +335,8 @@ async fn with_keep_apis_only_what_holds_objects_goes() {
 async fn what_cannot_be_deleted_is_told_and_holds_nothing_up() {
     // Given a route whose Tyk does not answer, one whose context is gone, and one whose id names another owner's API
     let server = server();
-    let tyk = Tyk::new(&["tyk/edge"], &[(A, "web/one"), (C, "web/stranger")]);
-    *tyk.down.lock().unwrap() = usize::MAX;
+    let tyk = Tyk::new(&["tyk/edge"], &[(A, "one"), (C, "stranger")]).await;
+    tyk.drop_requests(usize::MAX);
     route(&server, "one", &[FINALIZER], &memory(&[A]), &[]);
     route(
         &server,
@@ -373,7 +354,8 @@ async fn what_cannot_be_deleted_is_told_and_holds_nothing_up() {
         [
             "left in Tyk: gwapi-bbbbbbbbbbbbbbbbbbbb of HTTPRoute web/lost, by OperatorContext tyk/gone: OperatorContext \
              does not exist",
-            "left in Tyk: gwapi-aaaaaaaaaaaaaaaaaaaa of HTTPRoute web/one, by OperatorContext tyk/edge: connection refused",
+            "left in Tyk: gwapi-aaaaaaaaaaaaaaaaaaaa of HTTPRoute web/one, by OperatorContext tyk/edge: \
+             GET http://tyk:8080/tyk/apis/oas/gwapi-00000000000000000000: HTTP status server error (599 <unknown status code>)",
         ]
     );
     assert!(!report.is_clean());
@@ -394,7 +376,7 @@ async fn what_cannot_be_deleted_is_told_and_holds_nothing_up() {
         );
     }
     // When Tyk is up again, then a second run deletes what can be reached
-    *tyk.down.lock().unwrap() = 0;
+    tyk.stage.tyk().clear_faults();
     let report = run(&server, &tyk).await;
     assert_eq!((report.deleted, report.left.len()), (1, 1));
     assert!(
@@ -419,7 +401,7 @@ async fn what_cannot_be_deleted_is_told_and_holds_nothing_up() {
 async fn an_api_that_is_recorded_under_two_urls_of_a_deleted_context_is_reported_once() {
     // Given a route that recorded its API before and after the context's URL was corrected, and the context is gone
     let server = server();
-    let tyk = Tyk::new(&[], &[(A, "web/one")]);
+    let tyk = Tyk::new(&[], &[(A, "one")]).await;
     let recorded = format!("tyk/edge@00000000={A};{}", memory(&[A]));
     route(&server, "one", &[FINALIZER], &recorded, &[]);
     server.create(json!({
@@ -438,13 +420,13 @@ async fn an_api_that_is_recorded_under_two_urls_of_a_deleted_context_is_reported
 async fn a_context_that_only_an_annotation_names_is_not_followed() {
     // Given a route that names a context which no class names, and none ever did
     let server = server();
-    let tyk = Tyk::new(&["tyk/strange"], &[(A, "web/one")]);
+    let tyk = Tyk::new(&["tyk/strange"], &[(A, "one")]).await;
     let strange = memory(&[A]).replace("tyk/edge", "tyk/strange");
     route(&server, "one", &[FINALIZER], &strange, &[]);
     // When it runs, then Tyk is not asked, the report names it, and the route is free
     let report = run(&server, &tyk).await;
     assert_eq!(
-        (report.left.len(), report.routes, tyk.jobs.lock().unwrap().len()),
+        (report.left.len(), report.routes, tyk.stage.log().len()),
         (1, 1, 0)
     );
     assert!(
@@ -467,11 +449,11 @@ async fn a_context_that_only_an_annotation_names_is_not_followed() {
 
 #[tokio::test(start_paused = true)]
 async fn a_fault_that_passes_is_outlived() {
-    // Given a Tyk that answers the third attempt, an entry that another controller writes meanwhile, and a route being
+    // Given a Tyk that drops six requests, an entry that another controller writes meanwhile, and a route being
     // deleted
     let server = server();
-    let tyk = Tyk::new(&["tyk/edge"], &[(A, "web/one"), (B, "web/dying")]);
-    *tyk.down.lock().unwrap() = 2;
+    let tyk = Tyk::new(&["tyk/edge"], &[(A, "one"), (B, "dying")]).await;
+    tyk.drop_requests(6);
     route(
         &server,
         "one",
@@ -512,7 +494,7 @@ async fn a_fault_that_passes_is_outlived() {
 #[tokio::test(start_paused = true)]
 async fn without_gateway_api_there_is_nothing_to_do() {
     let server = ApiServer::new();
-    let tyk = Tyk::new(&[], &[]);
+    let tyk = Tyk::new(&[], &[]).await;
     assert_eq!(run(&server, &tyk).await, Report::default());
 }
 
@@ -554,7 +536,7 @@ async fn what_is_said_of_a_definition_goes_if_the_operator_said_it() {
     definition(&server, "ours", &[], &[SPEAKER, ("other", "example.org/Seen")]).await;
     definition(&server, "theirs", &[], &[("tyk-operator", "Accepted")]).await;
     // When it runs
-    let tyk = Tyk::new(&[], &[]);
+    let tyk = Tyk::new(&[], &[]).await;
     let report = run(&server, &tyk).await;
     // Then only the operator's conditions are gone
     assert_eq!((report.withdrawn, report.is_clean()), (1, true));
@@ -598,7 +580,7 @@ async fn connected_goes_from_classes_and_from_contexts_that_no_other_installatio
         server.set_status("OperatorContext", "tyk", name, status);
     }
     // When it runs, then only the operator's own condition goes
-    let report = run(&server, &Tyk::new(&[], &[])).await;
+    let report = run(&server, &Tyk::new(&[], &[]).await).await;
     assert_eq!((report.withdrawn, report.is_clean()), (2, true));
     let class = types(&server.get("GatewayClass", "", "tyk").unwrap());
     assert!(!class.contains(&"Connected True".to_owned()), "{class:?}");
@@ -668,7 +650,7 @@ async fn a_definition_that_another_installation_speaks_for_is_left_alone() {
         definition(&server, name, targets, &[SPEAKER]).await;
     }
     // When the one is cleaned up
-    let tyk = Tyk::new(&[], &[]);
+    let tyk = Tyk::new(&[], &[]).await;
     let mark = server.mark();
     let report = run(&server, &tyk).await;
     // Then it takes its own words back, and does not touch what the other one says
@@ -716,7 +698,7 @@ async fn listener_sets_of_own_gateways_are_reset_only_with_their_extension() {
         );
     }
     let accepted = |name| types(&server.get("ListenerSet", "web", name).unwrap()).remove(0);
-    let tyk = Tyk::new(&[], &[]);
+    let tyk = Tyk::new(&[], &[]).await;
     run(&server, &tyk).await;
     assert_eq!(accepted("public"), "Accepted True");
     let gateway = server.get("Gateway", "web", "public").unwrap();
@@ -736,7 +718,7 @@ async fn the_context_of_a_data_plane_is_followed_without_a_record() {
     // Given an API in the Tyk of a context that the record lacks
     let server = server();
     server.namespace("tyk");
-    let tyk = Tyk::new(&["tyk/strange"], &[(A, "web/one")]);
+    let tyk = Tyk::new(&["tyk/strange"], &[(A, "one")]).await;
     let place = TykPlace::of(&connection(&Key::new("tyk", "strange")));
     route(&server, "one", &[FINALIZER], &format!("{place}={A}"), &[]);
     class(&server, "tyk", CONTROLLER);
@@ -762,7 +744,7 @@ async fn the_context_of_a_data_plane_is_followed_without_a_record() {
 #[tokio::test(start_paused = true)]
 async fn grpc_routes_and_policies_are_cleaned_also_after_their_extensions_were_disabled() {
     let (server, group) = (server(), "gateway.networking.k8s.io");
-    let tyk = Tyk::new(&["tyk/edge"], &[(A, "web/one"), (B, "web/one")]);
+    let tyk = Tyk::new(&["tyk/edge"], &[(A, "one"), (B, "grpc:one")]).await;
     class(&server, "tyk", CONTROLLER);
     route(&server, "one", &[FINALIZER], &memory(&[A]), &[]);
     let (own, foreign) = (
@@ -785,19 +767,7 @@ async fn grpc_routes_and_policies_are_cleaned_also_after_their_extensions_were_d
         (report.deleted, report.routes, report.grpc_routes, report.entries),
         (2, 1, 1, 2)
     );
-    let jobs = tyk.jobs.lock().unwrap();
-    let owners: BTreeSet<_> = jobs
-        .iter()
-        .map(|job| (job.owner.route.owner_kind(), job.remove[0].clone()))
-        .collect();
-    assert_eq!(
-        owners,
-        [
-            ("HTTPRoute", format!("gwapi-{A}")),
-            ("GRPCRoute", format!("gwapi-{B}"))
-        ]
-        .into()
-    );
+    assert_eq!(tyk.ids(), [""; 0]);
     for (kind, _, list) in kinds {
         let object = server.get(kind, "web", "one").unwrap();
         assert_eq!(object["status"][list], json!([foreign]));

@@ -10,24 +10,36 @@ use crate::support;
 async fn gatewayclass_accepted_and_the_bundle_reach_status_in_one_write_and_stay() {
     // Given a class with everything it needs, used by a Gateway, when the operator starts
     let mut story = Story::on(ready(), on()).await;
-    // then the Secret is read once, class and Gateway get one status write each, and the class its finalizer
+    // then class and Gateway get one status write each, and the class its finalizer. The probe of Tyk reads the credential again,
+    // and adds the condition Connected to the class and its context
     let lines = story.settle().await;
     assert_eq!(
         lines,
         [
             "APPLY gatewayclasses/status tyk -> 200",
+            "APPLY gatewayclasses/status tyk -> 200",
             "APPLY gateways/status public -> 200",
+            "APPLY operatorcontexts/status plane -> 200",
+            "APPLY operatorcontexts/status tyk -> 200",
             "EVENT Normal Accepted",
             "EVENT Normal Accepted",
+            "EVENT Normal Connected",
+            "EVENT Normal Connected",
             "EVENT Normal Programmed",
             "EVENT Normal SupportedVersion",
+            "GET operatorcontexts tyk -> 200",
+            "GET secrets connection -> 200",
             "GET secrets connection -> 200",
             "PATCH(merge) gatewayclasses tyk -> 200",
         ]
     );
     assert_eq!(
         story.conditions("GatewayClass", "tyk"),
-        ["Accepted True/Accepted", "SupportedVersion True/SupportedVersion"]
+        [
+            "Accepted True/Accepted",
+            "SupportedVersion True/SupportedVersion",
+            "Connected True/Connected"
+        ]
     );
     let class = story.get("GatewayClass", "tyk");
     assert_eq!(
@@ -116,12 +128,12 @@ async fn gatewayclass_accepted_false_invalid_parameters_reaches_status_and_heals
     );
     let said = message(&story.get("GatewayClass", "tyk")["status"], "Accepted");
     assert!(said.contains("Secret web/connection does not exist"), "{said}");
-    // when it comes back, then it is read and all is well again
+    // when it comes back, then the index reads it, the probe reads it with its context, and all is well again
     story.server.create(secret());
     let lines = story.settle().await;
     assert_eq!(
         lines.iter().filter(|line| line.starts_with("GET")).count(),
-        1,
+        3,
         "{lines:?}"
     );
     assert_eq!(
@@ -188,7 +200,8 @@ async fn an_unknown_bundle_is_said_and_the_class_stays_accepted() {
         story.conditions("GatewayClass", "tyk"),
         [
             "Accepted True/Accepted",
-            "SupportedVersion False/UnsupportedVersion"
+            "SupportedVersion False/UnsupportedVersion",
+            "Connected True/Connected"
         ]
     );
 }
@@ -233,7 +246,8 @@ async fn on_an_old_bundle(features: Option<Value>) {
         .iter()
         .filter(|line| line.contains("gatewayclasses/status"))
         .count();
-    assert_eq!(tries, 2, "{lines:?}");
+    // The refused write, its repetition without the field, and the condition Connected.
+    assert_eq!(tries, 3, "{lines:?}");
     story.edit("GatewayClass", "tyk", json!({"spec": {"description": "again"}}));
     let lines = story.settle().await;
     assert_eq!(lines, ["APPLY gatewayclasses/status tyk -> 200"], "learnt once");

@@ -3,21 +3,16 @@
 
 use std::{sync::Arc, time::Duration};
 
-use fake_apiserver::{ApiServer, Fault as ApiFault, Matcher, Times};
-use reconcile_kit::{Context, metrics::Metrics, run::leadership::Leadership};
-use routewright::app::{App, Options, Overrides};
-use routewright_tyk::{
-    client::http::{Limits, Pools, Wire},
-    controllers::build_reach,
-    metrics::TykMeter,
-};
-use routewright_tyk_double::{Double, Fault, Handle, Running};
+use fake_apiserver::{Fault as ApiFault, Matcher, Times};
+use routewright::app::Options;
+use routewright_tyk::client::http::Wire;
+use routewright_tyk_double::Fault;
 use serde_json::{Value, json};
+use tokio::time::sleep;
 
 use super::world::*;
-use crate::support;
+use crate::{places::CREDENTIAL, support};
 
-const SECRET: &str = "open sesame";
 const CRD: &str = "operatorcontexts.tyk.tyk.io";
 pub(crate) const CONNECTED: &str = "Connected True/Connected";
 const UNREACHABLE: &str = "Connected False/Unreachable";
@@ -54,107 +49,61 @@ pub(crate) const MISTAKES: [(&str, &str, &str, &str); 4] = [
 ];
 
 /// Only `tyk.web` is a Tyk. Two other hosts answer like a web server and like a login proxy.
-fn build_wire(tyk: Handle) -> Wire {
-    let reply = |status: u16| {
-        reqwest::Response::from(http::Response::builder().status(status).body("<html>").unwrap())
-    };
+fn add_other_hosts(tyk: Wire) -> Wire {
     Arc::new(move |request: reqwest::Request| {
-        let tyk = tyk.clone();
-        Box::pin(async move {
-            let answer = match request.url().host_str().unwrap() {
-                "shop.web" => return Ok(reply(404)),
-                "login.web" => return Ok(reply(302)),
-                "tyk.web" => {
-                    let body = request.body().and_then(reqwest::Body::as_bytes);
-                    let mut onward = http::Request::new(body.unwrap_or_default().to_vec().into());
-                    *onward.method_mut() = request.method().clone();
-                    *onward.headers_mut() = request.headers().clone();
-                    *onward.uri_mut() = request.url().as_str().parse().unwrap();
-                    tyk.ask(onward).await
-                }
-                _ => None,
-            };
+        let reply = |status: u16| {
+            reqwest::Response::from(http::Response::builder().status(status).body("<html>").unwrap())
+        };
+        let answer = match request.url().host_str().unwrap() {
+            "tyk.web" => return tyk(request),
+            "shop.web" => Ok(reply(404)),
+            "login.web" => Ok(reply(302)),
             // A status is the only error that a test can build.
-            answer.map_or_else(|| reply(503).error_for_status(), |answer| Ok(answer.into()))
-        })
+            _ => reply(503).error_for_status(),
+        };
+        Box::pin(std::future::ready(answer))
     })
 }
 
-struct Site {
-    server: ApiServer,
-    tyk: Running,
-    app: Option<App>,
-    leadership: Leadership,
-}
-
-impl Site {
-    fn new(server: ApiServer) -> Self {
-        Self {
-            server,
-            tyk: Double::gateway().secret(SECRET).start_unbound(),
-            app: None,
-            leadership: Leadership::fixed(true),
-        }
-    }
-
-    /// Starts the operator, and returns its requests.
-    async fn start(&mut self, mut options: Options) -> Vec<String> {
+impl Story {
+    /// Starts the operator among those hosts, and returns its requests.
+    async fn connect(&mut self, mut options: Options) -> Vec<String> {
         options.tyk.cluster = Some("cluster-1".into());
-        let pools = Pools::new(None, Limits::default()).unwrap();
-        let pools = Arc::new(pools.through(build_wire(self.tyk.handle())));
-        let reach = move |context: &Context, drifted| {
-            let lease = context.leadership.clone();
-            let may_write = Arc::new(move || lease.may_act());
-            build_reach(
-                (&context.client, &context.hub, "cluster.local"),
-                pools.clone(),
-                may_write,
-                drifted,
-                TykMeter::new(&context.metrics),
-            )
-        };
-        let overrides = Overrides {
-            tyk: Some(Arc::new(reach)),
-            ..Overrides::default()
-        };
-        let (client, mark) = (self.server.client_as(support::OPERATOR), self.server.mark());
-        let app = routewright::app::start(
-            client,
-            self.leadership.clone(),
-            Metrics::default(),
-            &options,
-            overrides,
-        );
-        self.app = Some(app.unwrap());
-        support::quiet(&self.server, mark).await
+        self.options = options;
+        self.wire = add_other_hosts(self.tyk.wire());
+        self.take_calls();
+        self.start();
+        self.quiet().await
     }
 
-    async fn begin() -> Self {
-        let mut site = Self::new(ready());
-        site.start(on()).await;
+    async fn begin_connected() -> Self {
+        let mut site = Self::new(ready(), on()).await;
+        site.connect(on()).await;
         site
     }
 
     /// Lets time pass, and returns the number of requests to the API server, watches aside, and to Tyk.
-    async fn pass(&self, time: Duration) -> (usize, usize) {
+    async fn count_requests(&self, time: Duration) -> (usize, usize) {
         let mark = self.server.mark();
-        self.tyk.forget_requests();
-        tokio::time::sleep(time).await;
+        self.tyk.handle(URL).forget_requests();
+        sleep(time).await;
         let calls = self.server.calls_since(mark);
         let asked = calls
             .iter()
             .filter(|call| call.verb.is_read() || call.verb.is_write());
-        (asked.count(), self.tyk.requests().len())
+        (asked.count(), self.tyk.handle(URL).requests().len())
     }
 
     async fn set_secret(&self, key: &str, value: &str) {
         let change = json!({"data": {key: encode(value)}});
         self.server.edit("Secret", "web", "connection", change);
-        self.pass(Duration::from_secs(5)).await;
+        sleep(Duration::from_secs(5)).await;
     }
 
     fn stop_tyk(&self) {
-        self.tyk.inject(Fault::on("", "/").drop_before().always());
+        self.tyk
+            .handle(URL)
+            .inject(Fault::on("", "/").drop_before().always());
     }
 
     fn status(&self, kind: &str, name: &str) -> Value {
@@ -173,7 +122,7 @@ impl Site {
     }
 
     /// Returns the events about a kind since `mark`, as `Type Reason`.
-    fn events(&self, kind: &str, mark: fake_apiserver::Mark) -> Vec<String> {
+    fn events_about(&self, kind: &str, mark: fake_apiserver::Mark) -> Vec<String> {
         let calls = self.server.calls_since(mark);
         let about =
             |call: &&fake_apiserver::Call| call.body.as_ref().is_some_and(|b| b["regarding"]["kind"] == kind);
@@ -182,14 +131,6 @@ impl Site {
             .filter(about)
             .map(|call| support::short(call).replace("EVENT ", ""))
             .collect()
-    }
-
-    fn metric(&self, series: &str) -> Option<f64> {
-        let text = self.app.as_ref().unwrap().context.metrics.encode();
-        let value = text
-            .lines()
-            .find_map(|line| line.strip_prefix("test_")?.strip_prefix(series));
-        value.map(|value| value.trim().parse().unwrap())
     }
 
     fn count(&self, gauge: &str, said: &str) -> f64 {
@@ -203,8 +144,8 @@ impl Site {
 
 #[tokio::test(start_paused = true)]
 async fn an_accepted_class_probes_tyk_once_and_then_costs_nothing() {
-    let mut site = Site::new(ready());
-    let mut lines = site.start(on()).await;
+    let mut site = Story::new(ready(), on()).await;
+    let mut lines = site.connect(on()).await;
     lines.retain(|line| line.contains("operatorcontexts") || line.contains("Connected"));
     lines.sort();
     let expected = [
@@ -216,7 +157,7 @@ async fn an_accepted_class_probes_tyk_once_and_then_costs_nothing() {
     ];
     assert_eq!(lines, expected);
     assert_eq!(
-        (site.both(), site.tyk.requests().len()),
+        (site.both(), site.tyk.handle(URL).requests().len()),
         ([CONNECTED; 2].map(String::from), 1)
     );
     // The context of a Gateway has no connection.
@@ -225,18 +166,17 @@ async fn an_accepted_class_probes_tyk_once_and_then_costs_nothing() {
         json!({"observedGeneration": 1})
     );
     // After the sweep for orphans, neither server gets a request.
-    site.pass(HOUR).await;
-    assert_eq!(site.pass(HOUR * 5).await, (0, 0));
+    sleep(HOUR).await;
+    assert_eq!(site.count_requests(HOUR * 5).await, (0, 0));
     // A restart probes again, and writes nothing.
-    site.app.take().unwrap().shutdown().await;
-    site.leadership = Leadership::fixed(true);
-    assert_eq!(writes(&site.start(on()).await), [""; 0]);
-    assert_eq!(site.tyk.requests().len(), 1);
+    site.stop().await;
+    assert_eq!(writes(&site.connect(on()).await), [""; 0]);
+    assert_eq!(site.tyk.handle(URL).requests().len(), 1);
 }
 
 #[tokio::test(start_paused = true)]
 async fn each_mistake_in_the_secret_is_named_and_ends_with_its_correction() {
-    let site = Site::begin().await;
+    let site = Story::begin_connected().await;
     let gateway = site.status("Gateway", "public");
     for (key, wrong, said, words) in MISTAKES {
         let mark = site.server.mark();
@@ -248,7 +188,10 @@ async fn each_mistake_in_the_secret_is_named_and_ends_with_its_correction() {
                 text.starts_with("OperatorContext web/tyk: ") && text.contains(words),
                 "{text}"
             );
-            assert!(!text.contains("open "), "the credential: {text}");
+            assert!(
+                !text.contains("open ") && !text.contains(CREDENTIAL),
+                "the credential: {text}"
+            );
         }
         assert_eq!(
             conditions(&site.status("GatewayClass", "tyk"))[0],
@@ -262,121 +205,125 @@ async fn each_mistake_in_the_secret_is_named_and_ends_with_its_correction() {
         let right = if key == "TYK_URL" {
             "http://tyk.web:8080"
         } else {
-            SECRET
+            CREDENTIAL
         };
         site.set_secret(key, right).await;
         assert_eq!(site.both(), [CONNECTED; 2]);
         let warning = said.replace("Connected False/", "Warning ");
         for kind in ["GatewayClass", "OperatorContext"] {
-            assert_eq!(site.events(kind, mark), [warning.as_str(), "Normal Connected"]);
+            assert_eq!(
+                site.events_about(kind, mark),
+                [warning.as_str(), "Normal Connected"]
+            );
         }
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_tyk_that_starts_late_is_found_with_back_off_and_without_further_writes() {
-    let mut site = Site::new(ready());
+    let mut site = Story::new(ready(), on()).await;
     site.stop_tyk();
-    site.start(on()).await;
+    site.connect(on()).await;
     assert_eq!(site.both(), [UNREACHABLE; 2]);
     // Until the sweep for orphans starts, only the probes ask: each with three attempts, after waits that double up to 60 s.
-    let (api_server, tyk) = site.pass(Duration::from_secs(200)).await;
+    let (api_server, tyk) = site.count_requests(Duration::from_secs(200)).await;
     assert!(api_server == 0 && (15..=30).contains(&tyk), "{api_server} {tyk}");
     let mark = site.server.mark();
-    site.pass(HOUR).await;
+    sleep(HOUR).await;
     assert!(site.server.writes_since(mark).is_empty());
-    site.tyk.clear_faults();
-    site.pass(RETRY).await;
+    site.tyk.handle(URL).clear_faults();
+    sleep(RETRY).await;
     assert_eq!(site.both(), [CONNECTED; 2]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_error_text_that_varies_is_written_once_and_a_lasting_one_replaces_it() {
-    let mut site = Site::new(ready());
+    let mut site = Story::new(ready(), on()).await;
     // Each probe makes three attempts.
     for n in 0..12 {
-        site.tyk.inject(
+        site.tyk.handle(URL).inject(
             Fault::on("GET", "/tyk/apis/oas/")
                 .status(502, &format!("request {n}"))
                 .times(3),
         );
     }
-    site.tyk.inject(
+    site.tyk.handle(URL).inject(
         Fault::on("GET", "/tyk/apis/oas/")
             .status(500, "Redis is away")
             .always(),
     );
-    site.start(on()).await;
+    site.connect(on()).await;
     let text = || message(&site.status("GatewayClass", "tyk"), "Connected");
-    assert_eq!(site.pass(Duration::from_secs(200)).await.0, 0);
+    assert_eq!(site.count_requests(Duration::from_secs(200)).await.0, 0);
     assert!(text().ends_with("request 0"), "{}", text());
-    site.pass(HOUR).await;
+    sleep(HOUR).await;
     assert!(text().ends_with("Redis is away"), "{}", text());
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_condition_follows_what_the_drift_checks_find() {
-    let site = Site::begin().await;
+    let site = Story::begin_connected().await;
     assert_eq!(site.metric(r#"tyk_last_sync_timestamp_seconds{mode="ce"}"#), None);
     site.server.create(route("shop"));
-    site.pass(RETRY).await;
+    sleep(RETRY).await;
     assert!(site.metric(r#"tyk_last_sync_timestamp_seconds{mode="ce"}"#) > Some(1e9));
     site.stop_tyk();
-    site.pass(RETRY).await;
+    sleep(RETRY).await;
     assert_eq!(site.both(), [UNREACHABLE; 2]);
-    site.tyk.clear_faults();
-    site.pass(RETRY).await;
+    site.tyk.handle(URL).clear_faults();
+    sleep(RETRY).await;
     assert_eq!(site.both(), [CONNECTED; 2]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_tyk_that_fails_only_its_reloads_stays_connected() {
-    let site = Site::begin().await;
+    let site = Story::begin_connected().await;
     let mark = site.server.mark();
     site.tyk
+        .handle(URL)
         .inject(Fault::on("GET", "/tyk/reload").drop_before().always());
     site.server.create(route("shop"));
-    site.pass(Duration::from_secs(600)).await;
+    sleep(Duration::from_secs(600)).await;
     assert_eq!(site.count("routes", "Accepted False/TranslationFailed"), 1.0);
-    assert_eq!(site.events("GatewayClass", mark), [""; 0]);
+    assert_eq!(site.events_about("GatewayClass", mark), [""; 0]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_failure_of_the_api_server_is_not_blamed_on_tyk() {
-    let mut site = Site::new(ready());
+    let mut site = Story::new(ready(), on()).await;
     let reads = Matcher::verb(fake_apiserver::Verb::Get).resource("operatorcontexts");
     site.server.fault(reads, ApiFault::Status(503), Times::Always);
     let mark = site.server.mark();
-    site.start(on()).await;
-    site.pass(RETRY).await;
+    site.connect(on()).await;
+    sleep(RETRY).await;
     assert_eq!(site.both(), ["", ""]);
     site.server.clear_faults();
-    site.pass(RETRY).await;
-    assert_eq!(site.events("OperatorContext", mark), ["Normal Connected"]);
+    sleep(RETRY).await;
+    assert_eq!(site.events_about("OperatorContext", mark), ["Normal Connected"]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_follower_never_probes_and_a_new_leader_does() {
-    let site = Site::begin().await;
-    site.leadership.set(false);
+    let site = Story::begin_connected().await;
+    site.app().context.leadership.set(false);
     site.stop_tyk();
-    assert_eq!(site.pass(HOUR).await.1, 0);
-    site.leadership.set(true);
-    site.pass(RETRY).await;
+    assert_eq!(site.count_requests(HOUR).await.1, 0);
+    site.app().context.leadership.set(true);
+    sleep(RETRY).await;
     assert_eq!(site.both(), [UNREACHABLE; 2]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_condition_goes_with_its_cause() {
-    let site = Site::begin().await;
+    let site = Story::begin_connected().await;
     let mark = site.server.mark();
     site.server.delete("Secret", "web", "connection");
-    site.pass(RETRY).await;
+    sleep(RETRY).await;
     assert_eq!(site.both(), ["", "Connected False/InvalidConnection"]);
     let text = message(&site.status("OperatorContext", "tyk"), "Connected");
     assert!(text.contains("Secret web/connection does not exist"), "{text}");
     assert!(
-        site.events("GatewayClass", mark)
+        site.events_about("GatewayClass", mark)
             .contains(&"Normal ConnectedRemoved".to_owned())
     );
     // When no class names the context, then only another controller's condition and fields stay.
@@ -388,7 +335,7 @@ async fn the_condition_goes_with_its_cause() {
     site.server.set_status("OperatorContext", "web", "tyk", status);
     let elsewhere = json!({"spec": {"parametersRef": {"name": "elsewhere"}}});
     site.server.edit("GatewayClass", "", "tyk", elsewhere);
-    site.pass(RETRY).await;
+    sleep(RETRY).await;
     let rest =
         json!({"conditions": [theirs], "linked_api_definitions": [{"name": "a"}], "observedGeneration": 1});
     assert_eq!(site.status("OperatorContext", "tyk"), rest);
@@ -396,40 +343,40 @@ async fn the_condition_goes_with_its_cause() {
 
 #[tokio::test(start_paused = true)]
 async fn a_context_of_another_installation_keeps_its_condition() {
-    let site = Site::begin().await;
+    let site = Story::begin_connected().await;
     site.set_secret("TYK_AUTH", "open barley").await;
     let mut other = class();
     other["metadata"]["name"] = json!("other");
     other["spec"]["controllerName"] = json!("example.org/second");
     site.server.create(other);
-    site.pass(RETRY).await;
+    sleep(RETRY).await;
     // Two installations share the context, so its message has no part in which they could differ.
     let shared = site.status("OperatorContext", "tyk");
     assert!(!message(&shared, "Connected").contains("Cause"), "{shared}");
     site.server.delete("Gateway", "web", "public");
     site.server.delete("GatewayClass", "", "tyk");
-    site.pass(RETRY).await;
+    sleep(RETRY).await;
     assert_eq!(site.status("OperatorContext", "tyk"), shared);
     site.server.delete("GatewayClass", "", "other");
-    site.pass(RETRY).await;
+    sleep(RETRY).await;
     assert_eq!(site.connected("OperatorContext", "tyk"), "");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_crd_without_conditions_gets_events_and_no_status_write() {
-    let mut site = Site::new(ready());
+    let mut site = Story::new(ready(), on()).await;
     let ours = site.server.get("CustomResourceDefinition", "", CRD).unwrap()["spec"].clone();
     let mut theirs = ours.clone();
     theirs["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["status"] = json!({"type": "object", "properties": {"linked_api_definitions": {"type": "array", "items": {"type": "string"}}}});
     site.server
         .edit("CustomResourceDefinition", "", CRD, json!({"spec": theirs}));
     let mark = site.server.mark();
-    site.start(on()).await;
+    site.connect(on()).await;
     site.set_secret("TYK_AUTH", "open barley").await;
-    site.pass(HOUR).await;
+    sleep(HOUR).await;
     assert_eq!(site.both(), ["Connected False/Unauthorized", ""]);
     assert_eq!(
-        site.events("OperatorContext", mark),
+        site.events_about("OperatorContext", mark),
         ["Normal Connected", "Warning Unauthorized"]
     );
     let lines = support::lines(&site.server.calls_since(mark));
@@ -438,36 +385,36 @@ async fn a_crd_without_conditions_gets_events_and_no_status_write() {
         "{lines:?}"
     );
     // When the CRD is replaced, then the condition follows without a restart.
-    site.set_secret("TYK_AUTH", SECRET).await;
+    site.set_secret("TYK_AUTH", CREDENTIAL).await;
     site.server
         .edit("CustomResourceDefinition", "", CRD, json!({"spec": ours}));
-    site.pass(RETRY).await;
+    sleep(RETRY).await;
     assert_eq!(site.both(), [CONNECTED; 2]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_class_shows_the_data_plane_that_fails() {
-    let mut site = Site::new(ready());
-    let env = json!({"mode": "ce", "url": "http://typo.web:8080", "auth": SECRET});
+    let mut site = Story::new(ready(), on()).await;
+    let env = json!({"mode": "ce", "url": "http://typo.web:8080", "auth": CREDENTIAL});
     site.server.create(context("second", json!({"env": env})));
     let planes = |list: Value| json!({"spec": {"dataPlanes": list}});
     let entry = json!([{"gateways": ["web/private"], "contextName": "second"}]);
     site.server.edit("OperatorContext", "web", "tyk", planes(entry));
-    site.start(with_extensions("data-planes")).await;
+    site.connect(with_extensions("data-planes")).await;
     assert_eq!(site.both(), [UNREACHABLE, CONNECTED]);
     assert_eq!(site.connected("OperatorContext", "second"), UNREACHABLE);
     let text = message(&site.status("GatewayClass", "tyk"), "Connected");
     assert!(text.starts_with("OperatorContext web/second"), "{text}");
     site.server
         .edit("OperatorContext", "web", "tyk", planes(Value::Null));
-    site.pass(RETRY).await;
+    sleep(RETRY).await;
     assert_eq!(site.both(), [CONNECTED; 2]);
     assert_eq!(site.connected("OperatorContext", "second"), "");
 }
 
 #[tokio::test(start_paused = true)]
 async fn gauges_count_our_gateways_and_routes_by_reason() {
-    let site = Site::begin().await;
+    let site = Story::begin_connected().await;
     let mut lost = route("lost");
     lost["spec"]["rules"][0]["backendRefs"][0]["name"] = json!("missing");
     // Another controller's Gateway and entry do not count.
@@ -482,7 +429,7 @@ async fn gauges_count_our_gateways_and_routes_by_reason() {
     for object in [route("shop"), lost, theirs, foreign] {
         support::put(&site.server, object);
     }
-    site.pass(RETRY).await;
+    sleep(RETRY).await;
     let counts = || {
         [
             site.count("gateways", "Programmed True/Programmed"),
@@ -492,9 +439,9 @@ async fn gauges_count_our_gateways_and_routes_by_reason() {
     };
     assert_eq!(counts(), [1.0, 2.0, 1.0]);
     site.server.delete("HTTPRoute", "web", "lost");
-    site.pass(RETRY).await;
+    sleep(RETRY).await;
     assert_eq!(counts(), [1.0, 1.0, 0.0]);
     site.server.delete("Gateway", "web", "public");
-    site.pass(RETRY).await;
+    sleep(RETRY).await;
     assert_eq!(counts(), [0.0; 3]);
 }

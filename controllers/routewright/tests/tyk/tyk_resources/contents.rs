@@ -30,11 +30,11 @@ fn https(namespace: Option<&str>) -> Value {
 #[tokio::test(start_paused = true)]
 async fn a_secret_that_changes_is_read_once_and_nothing_is_written_unless_something_follows() {
     let mut story = Story::begin().await;
-    // Given a Secret that is named, when its credential is another
+    // Given a Secret that is named, when it gets a key that means nothing to the operator
     story.edit(
         "Secret",
         "connection",
-        json!({"data": {"TYK_AUTH": encode("another")}}),
+        json!({"data": {"NOTE": encode("another")}}),
     );
     // then it is read once, and no status says anything else
     assert_eq!(story.settle().await, ["GET secrets connection -> 200"]);

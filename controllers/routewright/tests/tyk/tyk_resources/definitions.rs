@@ -251,7 +251,7 @@ async fn a_definition_that_loses_its_targets_says_nothing_any_more() {
 async fn targets_that_went_while_no_process_ran_are_noticed_by_the_next_also_with_tyk_off() {
     // Given an attached definition, and an operator that is stopped
     let mut story = attached().await;
-    story.operator.take().unwrap().shutdown().await;
+    story.stop().await;
     targets(&story, Value::Null);
     // when one starts that has Gateway API on Tyk switched off, then the old answer goes all the same
     let options = Options {
@@ -261,7 +261,7 @@ async fn targets_that_went_while_no_process_ran_are_noticed_by_the_next_also_wit
         },
         ..support::options()
     };
-    let mut story = Story::on(story.server, options).await;
+    let mut story = Story::on(story.server.clone(), options).await;
     assert_eq!(
         writes(&story.settle().await),
         [

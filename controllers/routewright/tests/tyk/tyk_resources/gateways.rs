@@ -49,9 +49,14 @@ async fn a_restart_with_nothing_changed_writes_nothing_and_an_idle_hour_asks_for
         support::put(&story.server, route(name));
     }
     story.settle().await;
-    // Given up-to-date statuses, when the operator restarts, then it reads the Secret once more and writes nothing
+    // Given up-to-date statuses, when the operator restarts, then it only reads the credential, and writes nothing
     story.restart().await;
-    assert_eq!(story.settle().await, ["GET secrets connection -> 200"]);
+    // The index reads the Secret. Sync and the probe of Connected each read it with its context.
+    let (context, secret) = ("GET operatorcontexts tyk -> 200", "GET secrets connection -> 200");
+    assert_eq!(
+        story.settle().await,
+        [[context; 2].as_slice(), &[secret; 3]].concat()
+    );
     // and while nothing happens, nothing is asked but that watches are opened anew
     let calls = story.pass(Duration::from_secs(3600)).await;
     let asked: Vec<_> = calls
@@ -357,7 +362,7 @@ async fn the_class_the_context_and_the_secret_may_go_in_any_order() {
 #[tokio::test(start_paused = true)]
 async fn readyz_names_the_units_and_what_they_wait_for() {
     let story = Story::on(bare(), on()).await;
-    let text = support::verbose(story.operator.as_ref().unwrap()).await;
+    let text = support::verbose(story.app()).await;
     for unit in [
         "tyk-index",
         "tyk-gatewayclass",

@@ -20,6 +20,13 @@ const KINDS: [&str; 6] = [
     "PodDisruptionBudget",
 ];
 
+/// The index reads the Secret, and sync reads it with its context.
+const RESTART_READS: [&str; 3] = [
+    "GET operatorcontexts public-tyk -> 200",
+    "GET secrets public-tyk -> 200",
+    "GET secrets public-tyk -> 200",
+];
+
 fn managing() -> Options {
     let mut options = with_extensions("all");
     options.tyk.settings.manages_data_planes = true;
@@ -121,7 +128,7 @@ async fn a_gateway_is_programmed_once_its_pods_are_ready_and_a_restart_writes_no
         "web"
     );
     story.restart().await;
-    assert_eq!(story.settle().await, ["GET secrets public-tyk -> 200"]);
+    assert_eq!(story.settle().await, RESTART_READS);
     assert_eq!(
         support::lines(&story.pass(Duration::from_secs(3600)).await),
         [""; 0]
@@ -301,7 +308,7 @@ async fn a_loss_of_redis_raises_one_warning_also_in_a_new_process_and_replaces_n
         "{events:?}"
     );
     story.restart().await;
-    assert_eq!(story.settle().await, ["GET secrets public-tyk -> 200"]);
+    assert_eq!(story.settle().await, RESTART_READS);
     assert_eq!(story.get("Deployment", "public-tyk")["spec"], spec);
     assert_eq!(programmed(&story), "True ");
 }
@@ -420,7 +427,7 @@ async fn connections_have_an_age_unless_a_route_has_an_h2c_backend() {
     // Neither a restart nor an edit of the Gateway replaces the Pods.
     let spec = story.get("Deployment", "public-tyk")["spec"].take();
     story.restart().await;
-    assert_eq!(story.settle().await, ["GET secrets public-tyk -> 200"]);
+    assert_eq!(story.settle().await, RESTART_READS);
     let listeners = json!([{"name": "other", "protocol": "HTTP", "port": 81}]);
     story.edit("Gateway", "public", json!({"spec": {"listeners": listeners}}));
     story.settle().await;

@@ -1,14 +1,20 @@
 //! Test harness: a cluster with Gateway API and Tyk's kinds, and the operator that runs against it.
 
-use std::time::Duration;
+use std::sync::Arc;
 
-use fake_apiserver::{ApiServer, Call, Mark, ResourceDef, Schema};
-use routewright::app::{App, Options};
+use fake_apiserver::{ApiServer, ResourceDef, Schema};
+use routewright::app::Options;
 use routewright_tyk::controllers;
 use serde_json::{Value, json};
 
-use crate::support::{self, eventually, lines};
+use crate::{
+    operator::{TykOperator, around_operator},
+    places::{CREDENTIAL, Kind},
+    support::{self, eventually},
+    tyks::Tyks,
+};
 
+pub(crate) const URL: &str = "http://tyk.web:8080";
 pub(crate) const GROUP: &str = "gateway.networking.k8s.io";
 /// CRDs of Gateway API: kind, plural, version, scope.
 pub(crate) const BUNDLE: [(&str, &str, &str, &str); 4] = [
@@ -133,7 +139,7 @@ pub(crate) fn secret() -> Value {
     json!({
         "apiVersion": "v1", "kind": "Secret", "type": "Opaque",
         "metadata": {"namespace": "web", "name": "connection"},
-        "data": {"TYK_MODE": text("ce"), "TYK_URL": text("http://tyk.web:8080"), "TYK_AUTH": text("open sesame")},
+        "data": {"TYK_MODE": text("ce"), "TYK_URL": text(URL), "TYK_AUTH": text(CREDENTIAL)},
     })
 }
 
@@ -203,27 +209,32 @@ pub(crate) fn platform() -> Vec<Value> {
     ]
 }
 
-/// The operator beside a server, from one quiet moment to the next.
-pub(crate) struct Story {
-    pub(crate) server: ApiServer,
-    pub(crate) operator: Option<App>,
-    options: Options,
-    mark: Mark,
-}
+/// The operator with readers of the objects in `web`.
+pub(crate) struct Story(TykOperator);
+around_operator!(Story);
 
 impl Story {
+    /// Prepares an operator that does not run yet.
+    pub(crate) async fn new(server: ApiServer, options: Options) -> Self {
+        let mut operator = TykOperator::new(server, Tyks::start(&Kind::Unbound, URL).await, options);
+        let tyks = operator.tyk.wire();
+        operator.wire = Arc::new(move |mut request| {
+            // The stand-in for a managed Tyk cannot know the generated credential.
+            if !request.url().as_str().starts_with(URL) {
+                request
+                    .headers_mut()
+                    .insert("x-tyk-authorization", CREDENTIAL.parse().unwrap());
+            }
+            tyks(request)
+        });
+        Self(operator)
+    }
+
     /// Starts the operator, and waits until it is quiet; what it asked is the first answer of [`Story::settle`].
     pub(crate) async fn on(server: ApiServer, options: Options) -> Self {
-        let mark = server.mark();
-        let operator = Some(support::start(&server, &options));
-        let mut story = Self {
-            server,
-            operator,
-            options,
-            mark,
-        };
-        story.settle().await;
-        story.mark = mark;
+        let mut story = Self::new(server, options).await;
+        story.start();
+        story.await_quiet().await;
         story
     }
 
@@ -236,33 +247,9 @@ impl Story {
 
     /// Waits until the operator stops sending requests. Returns its requests since the last call, in alphabetical order.
     pub(crate) async fn settle(&mut self) -> Vec<String> {
-        let mut seen = usize::MAX;
-        loop {
-            let calls = self.server.calls_since(self.mark);
-            if calls.len() == seen {
-                self.mark = self.server.mark();
-                let mut lines = lines(&calls);
-                lines.sort();
-                return lines;
-            }
-            seen = calls.len();
-            tokio::time::sleep(Duration::from_secs(2)).await;
-        }
-    }
-
-    /// Lets time pass; the requests of that time, whatever they were about.
-    pub(crate) async fn pass(&mut self, time: Duration) -> Vec<Call> {
-        tokio::time::sleep(time).await;
-        let calls = self.server.calls_since(self.mark);
-        self.mark = self.server.mark();
-        calls
-    }
-
-    /// Ends the process and starts another.
-    pub(crate) async fn restart(&mut self) {
-        self.operator.take().unwrap().shutdown().await;
-        self.settle().await;
-        self.operator = Some(support::start(&self.server, &self.options));
+        let mut lines = self.quiet().await;
+        lines.sort();
+        lines
     }
 
     /// Conditions of an object as `Type status/reason`, in order.

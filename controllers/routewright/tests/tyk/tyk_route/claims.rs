@@ -18,10 +18,9 @@ use serde_json::{Value, json};
 use super::{
     bench::*,
     table::{definition, oas},
-    tyks::Where,
 };
 use crate::{
-    places::{CREDENTIAL, Kind, ORG},
+    places::{CREDENTIAL, ORG},
     support,
 };
 
@@ -40,38 +39,27 @@ fn connection(url: &str) -> Connection {
 
 // ---- a copied annotation ----
 
-/// Route `shop/r` with an API, and in a new process a copy of it under another name, annotation included, looked at first.
-async fn copied(place: &Where, parents: Value) -> (Bench, Vec<String>) {
+/// Route `shop/r` with an API, and in a new process a copy of it under another name, annotation included.
+async fn copied(place: &Kind, parents: Value) -> (Bench, Vec<String>) {
     let mut bench = Bench::at_with(place, [route(&["/a"])]).await;
     let annotation = bench.whole_annotation().unwrap();
     let mut copy = route_named("b", "b.example.com", &["/b"]);
     copy["spec"]["parentRefs"] = parents;
     copy["metadata"]["annotations"] = json!({ANNOTATION: annotation});
     bench.server.create(copy);
-    bench.restart();
-    let mark = bench.server.mark();
-    look(&mut bench, 6).await;
-    let asked = lines(&bench.server.calls_since(mark));
+    bench.restart().await;
+    let asked = bench.settle().await;
     (bench, asked)
-}
-
-async fn look(bench: &mut Bench, times: usize) {
-    for _ in 0..times {
-        for name in ["b", "r"] {
-            bench.tell();
-            bench.look("shop", name).await;
-        }
-    }
 }
 
 fn edge() -> Value {
     json!([{"name": "edge", "namespace": "infra"}])
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_copied_annotation_ends_after_one_look_and_disturbs_nobody() {
-    for kind in [Kind::Gateway, Kind::Dashboard] {
-        let (mut bench, asked) = copied(&Where::Http(kind), edge()).await;
+    for kind in [Kind::Unbound, Kind::Dashboard] {
+        let (mut bench, asked) = copied(&kind, edge()).await;
         let of_b = asked.iter().filter(|line| line.contains("httproutes b")).count();
         assert!(of_b <= 3, "{of_b} metadata patches of b: {asked:#?}");
         assert_eq!(bench.event("DeletionFailed").len(), 1, "{:?}", bench.events());
@@ -83,10 +71,10 @@ async fn a_copied_annotation_ends_after_one_look_and_disturbs_nobody() {
         // when the copy leaves its Gateway, and when it goes
         let nonesuch = json!({"spec": {"parentRefs": [{"name": "nonesuch"}]}});
         bench.server.edit("HTTPRoute", "shop", "b", nonesuch);
-        look(&mut bench, 3).await;
+        bench.settle().await;
         assert_eq!(bench.tyk.ids(URL), ids(&["/a"]));
         bench.server.delete("HTTPRoute", "shop", "b");
-        look(&mut bench, 3).await;
+        bench.settle().await;
         assert!(bench.server.get("HTTPRoute", "shop", "b").is_none());
         // then the first one has what it wants, and never lost it
         assert_eq!(bench.tyk.ids(URL), ids(&["/a"]));
@@ -130,7 +118,13 @@ async fn an_annotation_leads_no_credential_to_an_address_of_ones_choice() {
     let page = Fault::on("GET", "/").status(500, "a page of an internal server");
     evil.handle().inject(page.always());
     let url = evil.handle().url();
-    let server = installed();
+    let (server, tyk) = (installed(), Kind::Gateway.start().await);
+    server.edit(
+        "OperatorContext",
+        "tyk",
+        "main",
+        json!({"spec": {"env": {"url": tyk.handle().url()}}}),
+    );
     server.create(json!({
         "apiVersion": "tyk.tyk.io/v1alpha1", "kind": "OperatorContext",
         "metadata": {"namespace": "shop", "name": "evil"},
@@ -141,7 +135,7 @@ async fn an_annotation_leads_no_credential_to_an_address_of_ones_choice() {
     // when the operator runs, as it is
     let options = support::tyk_options(controllers::Options {
         definitions: true,
-        record: Some(Key::new("routewright", "routewright-tyk-places")),
+        record: Some(Key::new("routewright", RECORD)),
         ..Default::default()
     });
     let client = server.client_as(OPERATOR);
@@ -247,8 +241,9 @@ async fn without_a_record_what_a_class_names_is_deleted_all_the_same() {
     let mut bench = Bench::with([route(&["/a"])]).await;
     let text = bench.annotation().unwrap();
     bench.edit(json!({"metadata": {"annotations": {ANNOTATION: text}}}));
-    bench.record = Default::default();
-    bench.restart();
+    bench.stop().await;
+    assert!(bench.server.delete("ConfigMap", "routewright", RECORD));
+    bench.restart().await;
     bench.server.delete("HTTPRoute", "shop", "r");
     bench.settle().await;
     assert_eq!((bench.route(), bench.tyk.ids(URL)), (None, vec![]));
@@ -258,9 +253,9 @@ async fn without_a_record_what_a_class_names_is_deleted_all_the_same() {
 
 #[tokio::test(start_paused = true)]
 async fn the_record_is_written_once_and_read_by_the_next_process() {
-    let server = server();
+    let server = installed();
     server.namespace("routewright");
-    let key = Key::new("routewright", "routewright-tyk-places");
+    let key = Key::new("routewright", RECORD);
     let record = || KubeRecord::new(server.client_as(OPERATOR), key.clone());
     let (here, far) = (connection(URL), connection(OTHER));
     let first = record();
@@ -297,7 +292,7 @@ async fn the_record_is_written_once_and_read_by_the_next_process() {
 
 #[tokio::test(start_paused = true)]
 async fn a_record_that_may_not_be_read_is_named_and_not_asked_for_again_and_again() {
-    let server = server();
+    let server = installed();
     server.namespace("routewright");
     server.fault(
         Matcher::verb(Verb::Get).name("places"),
@@ -349,7 +344,7 @@ async fn what_changed_while_nobody_ran_is_written_first_and_is_nobodys_fault() {
     let mut bench = open().await;
     // while no process runs, its ConfigMap comes to ask for authentication
     close(&bench);
-    bench.restart();
+    bench.restart().await;
     bench.settle().await;
     assert_eq!(authentication(&bench), json!(true));
     assert_eq!(
@@ -359,10 +354,10 @@ async fn what_changed_while_nobody_ran_is_written_first_and_is_nobodys_fault() {
     // and the next process trusts what stands
     bench.tyk.writes();
     bench.tyk.reads();
-    bench.restart();
+    bench.restart().await;
     assert_eq!(bench.settle().await, NOTHING);
-    // A probe, and the check of the one API.
-    assert_eq!((bench.tyk.writes(), bench.tyk.reads()), (vec![], 2));
+    // The probes of sync and of the condition Connected, and the check of the one API.
+    assert_eq!((bench.tyk.writes(), bench.tyk.reads()), (vec![], 3));
 }
 
 #[tokio::test(start_paused = true)]
@@ -387,7 +382,7 @@ async fn a_change_that_is_not_written_yet_is_not_noted_as_written() {
     );
     // when a new process comes, then it is written
     bench.tyk.breaks(None);
-    bench.restart();
+    bench.restart().await;
     bench.settle().await;
     let document = &bench.tyk.at(URL)[&ids(&["/a"])[0]];
     assert_eq!(document["x-tyk-api-gateway"]["upstream"]["rateLimit"]["rate"], 5);
@@ -404,7 +399,7 @@ async fn a_first_protection_that_tyk_did_not_take_is_written_by_the_next_process
     close(&bench);
     bench.settle().await;
     bench.tyk.breaks(None);
-    bench.restart();
+    bench.restart().await;
     bench.settle().await;
     assert_eq!(authentication(&bench), json!(true));
     assert_eq!(bench.event("DriftMended"), NOTHING);
@@ -415,7 +410,7 @@ async fn a_change_that_is_undone_after_a_crash_is_undone_in_tyk_at_once() {
     let mut bench = open().await;
     let original = bench.server.get("ConfigMap", "shop", "doc").unwrap()["data"].clone();
     // given a process that dies right after it wrote a change of the ConfigMap to Tyk
-    bench.tyk.die_at(0, super::http::Death::After);
+    bench.tyk.die_at(0, crate::tyks::Death::After);
     close(&bench);
     bench.until_dead().await;
     bench.tyk.load(URL);
@@ -424,7 +419,7 @@ async fn a_change_that_is_undone_after_a_crash_is_undone_in_tyk_at_once() {
     bench
         .server
         .edit("ConfigMap", "shop", "doc", json!({"data": original}));
-    bench.restart();
+    bench.restart().await;
     bench.settle().await;
     assert_eq!(authentication(&bench), json!(false));
 }

@@ -7,6 +7,8 @@ use serde_json::{Value, json};
 
 use super::bench::*;
 
+const MOMENT: Duration = Duration::from_millis(100);
+
 fn theirs(n: i64) -> Value {
     json!({"controllerName": "example.org/theirs", "parentRef": {"group": "gateway.networking.k8s.io", "kind": "Gateway", "name": "far"},
            "conditions": [{"type": "Odd", "status": "Unknown", "reason": "Odd", "message": "kept",
@@ -65,10 +67,13 @@ async fn who_drops_our_entry_gets_it_back_once_per_time() {
             .set_status("HTTPRoute", "shop", "r", json!({"parents": [theirs(n)]}));
         if n > 2 {
             // over and over: it waits, 1 s and then twice as long each time
-            assert_eq!(bench.settle().await, NOTHING);
+            assert_eq!(bench.observe(MOMENT).await, NOTHING);
             tokio::time::sleep(Duration::from_secs(n.unsigned_abs() - 2)).await;
         }
-        assert_eq!(bench.settle().await, ["PATCH(merge) httproutes/status r -> 200"]);
+        assert_eq!(
+            bench.observe(MOMENT).await,
+            ["PATCH(merge) httproutes/status r -> 200"]
+        );
         assert!(entry(&bench, "routewright.dev/tyk").is_some());
         assert_eq!(entry(&bench, "example.org/theirs"), Some(theirs(n)));
     }
@@ -99,7 +104,7 @@ async fn installations_with_names_of_their_own_share_a_route_and_neither_touches
         bench.server.create(object);
     }
     // when it sees a route of the first one alone, then it has nothing to do with it
-    bench.become_(BESIDE);
+    bench.become_(BESIDE).await;
     assert_eq!(bench.settle().await, NOTHING);
     assert_eq!(bench.tyk.writes(), NOTHING);
     assert_eq!((bench.route(), bench.tyk.at(URL)), (alone, served.clone()));
@@ -111,7 +116,7 @@ async fn installations_with_names_of_their_own_share_a_route_and_neither_touches
         (bench.tyk.at(URL), bench.tyk.ids(OTHER).len()),
         (served.clone(), 1)
     );
-    bench.become_("routewright.dev/tyk");
+    bench.become_("routewright.dev/tyk").await;
     bench.settle().await;
     let names = |bench: &Bench| {
         let route = bench.route().unwrap();
@@ -135,7 +140,7 @@ async fn installations_with_names_of_their_own_share_a_route_and_neither_touches
     bench.server.delete("HTTPRoute", "shop", "r");
     bench.settle().await;
     assert!(bench.route().is_some());
-    bench.become_(BESIDE);
+    bench.become_(BESIDE).await;
     bench.settle().await;
     assert_eq!(bench.route(), None);
     assert_eq!(bench.tyk.ids(OTHER).len(), 0);

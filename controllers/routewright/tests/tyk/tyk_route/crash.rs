@@ -4,7 +4,8 @@
 use fake_apiserver::{Crash, Matcher};
 use serde_json::{Value, json};
 
-use super::{bench::*, http::Death};
+use super::bench::*;
+use crate::tyks::Death;
 
 struct Tale {
     name: &'static str,
@@ -86,7 +87,7 @@ fn end(bench: &Bench) -> Value {
 
 #[derive(Clone, Copy, Debug)]
 enum Point {
-    /// After this number of writes to the API server. The flag says whether the last write gets its response.
+    /// After this number of writes to the route. The flag says whether the last write gets its response.
     Api(usize, bool),
     /// At the n-th write to Tyk.
     Tyk(usize, Death),
@@ -114,14 +115,14 @@ async fn points(tale: &Tale) -> (Vec<Point>, String, Value) {
 async fn killed(tale: &Tale, point: Point) -> Bench {
     let mut bench = begin(tale).await;
     (tale.act)(&bench);
-    let mine = Matcher::writes().user(OPERATOR);
+    let mine = Matcher::writes().user(OPERATOR).resource("httproutes");
     match point {
         Point::Api(n, true) => drop(bench.server.kill_after(mine, n, Crash::Hang)),
         Point::Api(n, false) => drop(bench.server.kill_during(mine, n, Crash::Hang)),
         Point::Tyk(n, how) => bench.tyk.die_at(n, how),
     }
     bench.until_dead().await;
-    bench.restart();
+    bench.restart().await;
     bench
 }
 
@@ -136,7 +137,7 @@ async fn killed_at_any_point_a_new_process_comes_to_the_same_end() {
             let mut bench = killed(&tale, point).await;
             bench.settle().await;
             assert_eq!(end(&bench), undisturbed, "{case}");
-            bench.restart();
+            bench.restart().await;
             bench.tyk.writes();
             assert_eq!(
                 bench.settle().await,

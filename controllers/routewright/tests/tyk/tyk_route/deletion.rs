@@ -1,5 +1,7 @@
 //! Deletion: in every order, with Tyk down, with no connection left to Tyk, and with foreign APIs.
 
+use std::time::Duration;
+
 use routewright_tyk::{
     client::TykErrorClass,
     objects::Key,
@@ -7,10 +9,7 @@ use routewright_tyk::{
 };
 use serde_json::json;
 
-use super::{
-    bench::*,
-    tyks::{Where, everywhere},
-};
+use super::{bench::*, everywhere::everywhere};
 
 everywhere!(
     deleting_a_route_deletes_its_apis_and_then_removes_the_finalizer,
@@ -30,7 +29,7 @@ async fn deleted(bench: &mut Bench) {
     bench.settle().await;
 }
 
-async fn deleting_a_route_deletes_its_apis_and_then_removes_the_finalizer(place: Where) {
+async fn deleting_a_route_deletes_its_apis_and_then_removes_the_finalizer(place: Kind) {
     let mut bench = Bench::at_with(&place, [route(&["/a", "/b"])]).await;
     bench.server.delete("HTTPRoute", "shop", "r");
     assert_eq!(bench.settle().await, ["PATCH(merge) httproutes r -> 200"]);
@@ -39,16 +38,17 @@ async fn deleting_a_route_deletes_its_apis_and_then_removes_the_finalizer(place:
     assert_eq!(bench.events(), NOTHING);
 }
 
-async fn if_tyk_is_unreachable_the_finalizer_stays_it_is_an_event_and_it_is_tried_again(place: Where) {
+async fn if_tyk_is_unreachable_the_finalizer_stays_it_is_an_event_and_it_is_tried_again(place: Kind) {
     let mut bench = Bench::at_with(&place, [route(&["/a"])]).await;
     bench.tyk.breaks(Some(TykErrorClass::Unreachable));
-    deleted(&mut bench).await;
+    bench.server.delete("HTTPRoute", "shop", "r");
+    assert_eq!(bench.observe(Duration::from_secs(10)).await, NOTHING);
     // then the route stays Terminating, and one event says why
     assert!(bench.has_finalizer());
     assert!(bench.route().unwrap()["metadata"]["deletionTimestamp"].is_string());
-    for _ in 0..3 {
-        assert_eq!(bench.retry().await, NOTHING);
-    }
+    let failures = bench.count_failures("transient");
+    assert_eq!(bench.observe(Duration::from_secs(20)).await, NOTHING);
+    assert!(bench.count_failures("transient") > failures);
     assert_eq!(bench.event("DeletionFailed").len(), 1, "{:?}", bench.events());
     // when Tyk answers again, then it goes
     bench.tyk.breaks(None);
@@ -56,7 +56,7 @@ async fn if_tyk_is_unreachable_the_finalizer_stays_it_is_an_event_and_it_is_trie
     assert_eq!((bench.route(), bench.tyk.ids(URL)), (None, vec![]));
 }
 
-async fn whatever_goes_before_the_route_it_goes_too(place: Where) {
+async fn whatever_goes_before_the_route_it_goes_too(place: Kind) {
     // class and Gateway are not needed
     for order in [
         vec![("GatewayClass", "", "tyk")],
@@ -79,7 +79,7 @@ async fn whatever_goes_before_the_route_it_goes_too(place: Where) {
     }
 }
 
-async fn without_a_way_to_tyk_the_cleanup_is_blocked_until_there_is_one(place: Where) {
+async fn without_a_way_to_tyk_the_cleanup_is_blocked_until_there_is_one(place: Kind) {
     for (kind, name) in [("OperatorContext", "main"), ("Secret", "credential")] {
         for first in [true, false] {
             let mut bench = Bench::at_with(&place, [route(&["/a", "/b"])]).await;
@@ -113,7 +113,7 @@ async fn without_a_way_to_tyk_the_cleanup_is_blocked_until_there_is_one(place: W
     }
 }
 
-async fn no_finalizer_sticks_once_tyk_answers_not_found(place: Where) {
+async fn no_finalizer_sticks_once_tyk_answers_not_found(place: Kind) {
     let mut bench = Bench::at_with(&place, [route(&["/a"])]).await;
     // given a Tyk that lost everything, class and Gateway gone
     bench.tyk.lose(URL);
@@ -123,7 +123,7 @@ async fn no_finalizer_sticks_once_tyk_answers_not_found(place: Where) {
     assert_eq!(bench.route(), None);
 }
 
-async fn a_finalizer_without_a_memory_holds_nothing_back(place: Where) {
+async fn a_finalizer_without_a_memory_holds_nothing_back(place: Kind) {
     for text in [json!(null), json!(""), json!("nonsense;=;{}")] {
         let mut bench = Bench::at_with(&place, [route(&["/a"])]).await;
         bench.server.edit(
@@ -178,6 +178,7 @@ async fn a_document_of_another_owner_is_never_touched_whatever_the_annotation_sa
     assert!(told[0].contains("2 APIs") && told[0].contains(theirs), "{told:?}");
     assert_eq!(bench.accepted(), "True/Accepted: 1 API");
     // and the same while the route is deleted: the foreign ids are reported and do not block the deletion
+    bench.restart().await;
     bench.edit(json!({"metadata": {"annotations": {"routewright.dev/tyk-apis": edited}}}));
     deleted(&mut bench).await;
     assert_eq!(bench.route(), None);
@@ -189,7 +190,7 @@ async fn a_document_of_another_owner_is_never_touched_whatever_the_annotation_sa
     assert_eq!(bench.event("DeletionFailed").len(), 2, "{:?}", bench.events());
 }
 
-async fn an_annotation_that_names_the_apis_of_another_route_does_them_no_harm(place: Where) {
+async fn an_annotation_that_names_the_apis_of_another_route_does_them_no_harm(place: Kind) {
     let mut bench = Bench::at_with(
         &place,
         [route(&["/a"]), route_named("s", "b.example.com", &["/"])],
@@ -208,7 +209,7 @@ async fn an_annotation_that_names_the_apis_of_another_route_does_them_no_harm(pl
     assert_eq!(bench.tyk.writes(), NOTHING);
 }
 
-async fn an_annotation_that_was_taken_away_is_written_again(place: Where) {
+async fn an_annotation_that_was_taken_away_is_written_again(place: Kind) {
     let mut bench = Bench::at_with(&place, [route(&["/a"])]).await;
     bench.edit(json!({"metadata": {"annotations": {"routewright.dev/tyk-apis": null}, "finalizers": null}}));
     assert_eq!(bench.settle().await, ["PATCH(merge) httproutes r -> 200"]);
@@ -219,11 +220,13 @@ async fn an_annotation_that_was_taken_away_is_written_again(place: Where) {
     assert_eq!(bench.tyk.writes(), NOTHING);
 }
 
-async fn a_route_that_is_created_again_owns_what_the_first_one_left(place: Where) {
+async fn a_route_that_is_created_again_owns_what_the_first_one_left(place: Kind) {
     let mut bench = Bench::at_with(&place, [route(&["/a"])]).await;
-    // given a route whose finalizer was taken by force
+    // given a route whose finalizer was taken by force while no process ran
+    bench.stop().await;
     bench.edit(json!({"metadata": {"finalizers": null}}));
     bench.server.delete("HTTPRoute", "shop", "r");
+    bench.start();
     bench.settle().await;
     assert_eq!(bench.tyk.ids(URL), ids(&["/a"]));
     // when one of the same name comes, then the API is its own, with its uid
@@ -236,7 +239,7 @@ async fn a_route_that_is_created_again_owns_what_the_first_one_left(place: Where
     assert_eq!((bench.route(), bench.tyk.ids(URL)), (None, vec![]));
 }
 
-async fn other_finalizers_stay_and_hold_what_they_hold(place: Where) {
+async fn other_finalizers_stay_and_hold_what_they_hold(place: Kind) {
     let mut object = route(&["/a"]);
     object["metadata"]["finalizers"] = json!(["example.org/theirs"]);
     let mut bench = Bench::at_with(&place, [object]).await;
@@ -247,6 +250,6 @@ async fn other_finalizers_stay_and_hold_what_they_hold(place: Where) {
     );
     assert_eq!(bench.tyk.ids(URL), NOTHING);
     // and a route that waits for another controller is left alone
-    bench.restart();
+    bench.restart().await;
     assert_eq!(bench.settle().await, NOTHING);
 }

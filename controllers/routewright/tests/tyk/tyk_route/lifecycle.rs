@@ -69,11 +69,11 @@ async fn what_else_a_route_depends_on_updates_its_apis_too() {
 async fn a_restart_with_nothing_changed_writes_nothing_and_reads_each_api_once() {
     let mut bench = Bench::with([route(&["/a", "/b"]), route_named("s", "b.example.com", &["/"])]).await;
     for _ in 0..3 {
-        bench.restart();
+        bench.restart().await;
         assert_eq!(bench.settle().await, NOTHING);
         tokio::time::sleep(std::time::Duration::from_secs(60)).await;
-        // One read is the probe.
-        assert_eq!((bench.tyk.writes(), bench.tyk.reads()), (vec![], 1 + 3));
+        // Two reads are the probes of sync and of the condition Connected.
+        assert_eq!((bench.tyk.writes(), bench.tyk.reads()), (vec![], 2 + 3));
     }
     assert_eq!(bench.events(), NOTHING);
 }
@@ -81,11 +81,13 @@ async fn a_restart_with_nothing_changed_writes_nothing_and_reads_each_api_once()
 #[tokio::test(start_paused = true)]
 async fn idle_costs_nothing_on_either_side() {
     let mut bench = Bench::with([route(&["/a", "/b"])]).await;
-    for _ in 0..5 {
-        assert_eq!(bench.look("shop", "r").await, reconcile_kit::Outcome::Done);
+    for n in 0..5 {
+        bench.edit(json!({"metadata": {"annotations": {"routewright.dev/touched": n.to_string()}}}));
+        assert_eq!(bench.settle().await, NOTHING);
     }
     assert_eq!(bench.settle().await, NOTHING);
     assert_eq!((bench.tyk.writes(), bench.tyk.reads()), (vec![], 0));
+    assert!(bench.has_no_retry().await);
 }
 
 #[tokio::test(start_paused = true)]
@@ -95,7 +97,7 @@ async fn what_changed_while_no_process_ran_is_written_by_the_next() {
     bench.edit(json!({"spec": {"rules": [{
         "matches": [{"path": {"type": "PathPrefix", "value": "/a"}}],
         "backendRefs": [{"name": "api", "port": 80}]}]}}));
-    bench.restart();
+    bench.restart().await;
     bench.settle().await;
     assert_eq!(bench.tyk.writes(), [format!("POST {}", id("/a"))]);
 }
@@ -231,7 +233,7 @@ async fn a_route_that_is_refused_for_a_custom_filter_keeps_an_api_without_its_ba
     bench.settle().await;
     assert!(bench.accepted().starts_with("False/UnsupportedValue"));
     assert_eq!(bench.tyk.writes(), [format!("POST {}", id("/a"))]);
-    bench.restart();
+    bench.restart().await;
     assert_eq!(bench.settle().await, NOTHING);
     assert!(
         bench.tyk.at(URL)[&id("/a")]

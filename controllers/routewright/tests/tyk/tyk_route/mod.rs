@@ -1,12 +1,12 @@
 //! Stories of routes in Tyk: what `tyk-httproute` writes to Tyk and to the route, in which order, and what is left when
-//! something fails in between. Told by the controller's whole stack on the in-process API server.
+//! something fails in between. Told by the whole operator on the in-process API server.
 
 mod bench;
 mod claims;
 mod coexistence;
 mod crash;
 mod deletion;
-mod http;
+mod everywhere;
 mod lifecycle;
 mod moving;
 mod orphans;
@@ -20,4 +20,3 @@ mod stale;
 mod table;
 mod triggers;
 mod tyk_errors;
-mod tyks;

@@ -3,10 +3,7 @@
 use routewright_tyk::{client::TykErrorClass, translate::Owner};
 use serde_json::{Value, json};
 
-use super::{
-    bench::*,
-    tyks::{Where, everywhere},
-};
+use super::{bench::*, everywhere::everywhere};
 
 everywhere!(
     a_host_and_path_that_go_from_one_route_to_another_are_served_by_the_other_one,
@@ -27,7 +24,7 @@ async fn repoint(bench: &Bench, context: &str) {
     bench.server.edit("GatewayClass", "", "tyk", change);
 }
 
-async fn a_class_that_names_another_context_moves_its_routes_and_leaves_nothing_behind(place: Where) {
+async fn a_class_that_names_another_context_moves_its_routes_and_leaves_nothing_behind(place: Kind) {
     let mut bench = Bench::at_with(&place, [route(&["/a", "/b"])]).await;
     bench.add_context("second", OTHER);
     repoint(&bench, "second").await;
@@ -48,7 +45,7 @@ async fn a_class_that_names_another_context_moves_its_routes_and_leaves_nothing_
     assert_eq!(bench.events(), NOTHING);
 }
 
-async fn what_does_not_stand_at_its_new_place_is_not_taken_from_its_old_one(place: Where) {
+async fn what_does_not_stand_at_its_new_place_is_not_taken_from_its_old_one(place: Kind) {
     let mut bench = Bench::at_with(&place, [route(&["/a"])]).await;
     bench.add_context("second", OTHER);
     bench.tyk.breaks(Some(TykErrorClass::Unreachable));
@@ -61,7 +58,7 @@ async fn what_does_not_stand_at_its_new_place_is_not_taken_from_its_old_one(plac
     assert_eq!((bench.tyk.ids(URL), bench.tyk.ids(OTHER)), (vec![], ids(&["/a"])));
 }
 
-async fn a_context_that_leads_elsewhere_blocks_the_cleanup_and_nothing_else(place: Where) {
+async fn a_context_that_leads_elsewhere_blocks_the_cleanup_and_nothing_else(place: Kind) {
     let mut bench = Bench::at_with(&place, [route(&["/a", "/b"])]).await;
     let old = bench.annotation().unwrap();
     bench.server.edit(
@@ -99,7 +96,7 @@ async fn a_context_that_leads_elsewhere_blocks_the_cleanup_and_nothing_else(plac
     assert_eq!(bench.event("CleanupBlocked").len(), 1);
 }
 
-async fn a_tyk_that_never_answered_is_not_remembered_once_the_context_leads_elsewhere(place: Where) {
+async fn a_tyk_that_never_answered_is_not_remembered_once_the_context_leads_elsewhere(place: Kind) {
     // given a route that stands, and a context whose url is mistyped for a while: nothing is ever sent there
     let mut bench = Bench::at_with(&place, [route(&["/a"])]).await;
     let point = |bench: &Bench, url: &str| {
@@ -123,9 +120,10 @@ async fn a_tyk_that_never_answered_is_not_remembered_once_the_context_leads_else
     assert_eq!((bench.route(), bench.tyk.ids(URL)), (None, vec![]));
 }
 
-async fn taking_a_place_out_of_the_annotation_leaves_what_stands_there(place: Where) {
-    // given a route whose old Tyk has become unreachable
+async fn taking_a_place_out_of_the_annotation_leaves_what_stands_there(place: Kind) {
+    // given a route whose old Tyk no context and no process knows any more
     let mut bench = Bench::at_with(&place, [route(&["/a"])]).await;
+    bench.restart().await;
     bench.server.edit(
         "OperatorContext",
         "tyk",
@@ -147,7 +145,7 @@ async fn taking_a_place_out_of_the_annotation_leaves_what_stands_there(place: Wh
     assert_eq!((bench.tyk.ids(URL), bench.tyk.ids(OTHER)), (ids(&["/a"]), vec![]));
 }
 
-async fn gateways_of_two_classes_are_two_tyks_each_with_its_own_trouble(place: Where) {
+async fn gateways_of_two_classes_are_two_tyks_each_with_its_own_trouble(place: Kind) {
     let mut bench = Bench::at(&place).await;
     for object in [
         bench.context("second", OTHER),
@@ -182,7 +180,7 @@ async fn gateways_of_two_classes_are_two_tyks_each_with_its_own_trouble(place: W
     );
 }
 
-async fn another_context_of_the_same_tyk_moves_nothing(place: Where) {
+async fn another_context_of_the_same_tyk_moves_nothing(place: Kind) {
     let mut bench = Bench::at_with(&place, [route(&["/a"])]).await;
     bench.add_context("second", URL);
     // its tags are others, so the document is written again; but it is the same API in the same Tyk
@@ -223,7 +221,7 @@ fn place(document: &Value) -> (String, String) {
     )
 }
 
-async fn a_host_and_path_that_go_from_one_route_to_another_are_served_by_the_other_one(place: Where) {
+async fn a_host_and_path_that_go_from_one_route_to_another_are_served_by_the_other_one(place: Kind) {
     // The one that takes over is looked at before or after the one that gives up.
     for taker in ["a-taker", "z-taker"] {
         let mut bench = Bench::at_with(
@@ -249,7 +247,7 @@ async fn a_host_and_path_that_go_from_one_route_to_another_are_served_by_the_oth
     }
 }
 
-async fn a_hostname_that_goes_from_one_route_to_another_takes_all_its_paths_along(place: Where) {
+async fn a_hostname_that_goes_from_one_route_to_another_takes_all_its_paths_along(place: Kind) {
     for taker in ["a-taker", "z-taker"] {
         let mut bench = Bench::at_with(
             &place,
@@ -295,7 +293,7 @@ macro_rules! open_source {
         mod of_open_source_in_memory {
             $(#[tokio::test(start_paused = true)]
             async fn $story() {
-                super::$story(crate::tyk_route::tyks::Where::Memory).await;
+                super::$story(crate::places::Kind::Unbound).await;
             })*
         }
     };
@@ -321,14 +319,14 @@ async fn stands_rewritten(bench: &mut Bench, context: &str) {
     assert_eq!(bench.events(), NOTHING);
 }
 
-async fn a_context_with_another_organisation_leads_to_the_same_gateway(place: Where) {
+async fn a_context_with_another_organisation_leads_to_the_same_gateway(place: Kind) {
     let mut bench = Bench::at_with(&place, [route(&["/a"])]).await;
     let other = json!({"spec": {"env": {"org": "o2"}}});
     bench.server.edit("OperatorContext", "tyk", "main", other);
     stands_rewritten(&mut bench, "main").await;
 }
 
-async fn a_class_that_names_a_context_of_another_organisation_takes_nothing_away(place: Where) {
+async fn a_class_that_names_a_context_of_another_organisation_takes_nothing_away(place: Kind) {
     let mut bench = Bench::at_with(&place, [route(&["/a"])]).await;
     bench.add_context("second", URL);
     let other = json!({"spec": {"env": {"org": "o2"}}});
@@ -337,7 +335,7 @@ async fn a_class_that_names_a_context_of_another_organisation_takes_nothing_away
     stands_rewritten(&mut bench, "second").await;
 }
 
-async fn another_name_of_the_same_tyk_takes_nothing_away(place: Where) {
+async fn another_name_of_the_same_tyk_takes_nothing_away(place: Kind) {
     // given routes in a Tyk, and a second context that reaches the same one by another name
     let mut bench = Bench::at_with(&place, [route(&["/a", "/b"])]).await;
     bench.tyk.alias(URL, OTHER);
@@ -354,7 +352,7 @@ async fn another_name_of_the_same_tyk_takes_nothing_away(place: Where) {
     assert_eq!((bench.route(), bench.tyk.ids(URL)), (None, vec![]));
 }
 
-async fn a_tyk_that_gets_another_url_keeps_what_is_wanted_and_nothing_else(place: Where) {
+async fn a_tyk_that_gets_another_url_keeps_what_is_wanted_and_nothing_else(place: Kind) {
     // given a path that was withdrawn while Tyk did not answer
     let mut bench = Bench::at_with(&place, [route(&["/a", "/b"])]).await;
     bench.tyk.alias(URL, OTHER);

@@ -5,12 +5,13 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 
 use super::bench::*;
+use crate::support::eventually;
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn five_hundred_edits_are_five_hundred_writes_and_this_is_their_time() {
     // given a Tyk that answers at once, and a hundred other routes
     let neighbours = (0..100).map(|n| route_named(&format!("n{n}"), &format!("n{n}.example.com"), &["/"]));
-    let mut bench = Bench::with(neighbours.chain([route(&["/a"])])).await;
+    let bench = Bench::with(neighbours.chain([route(&["/a"])])).await;
     let mut times: Vec<Duration> = Vec::new();
     for n in 0..500 {
         let mut edited = rule("/a");
@@ -19,8 +20,12 @@ async fn five_hundred_edits_are_five_hundred_writes_and_this_is_their_time() {
         bench.edit(json!({"spec": {"rules": [edited]}}));
         // from the object as the watch shows it: model, plan, documents, status
         let begun = Instant::now();
-        bench.tell_route("shop", "r");
-        bench.look("shop", "r").await;
+        eventually(&bench.server, "the status", || {
+            let route = bench.route()?;
+            let observed = &route["status"]["parents"][0]["conditions"][0]["observedGeneration"];
+            (*observed == route["metadata"]["generation"]).then_some(())
+        })
+        .await;
         times.push(begun.elapsed());
     }
     let writes = bench.tyk.writes();

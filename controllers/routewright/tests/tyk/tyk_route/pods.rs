@@ -2,17 +2,13 @@
 
 use std::{sync::Arc, time::Duration};
 
-use reconcile_kit::{metrics::Metrics, run::leadership::Leadership};
-use routewright::app::Overrides;
-use routewright_tyk::{
-    client::http::{Limits, Pools},
-    controllers,
-    metrics::TykMeter,
-};
+use reconcile_kit::run::leadership::Leadership;
+
+use routewright_tyk::controllers;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use super::bench::{OPERATOR, ids, installed, paths, route};
+use super::bench::{ids, installed, paths, route};
 use crate::{places::Kind, stage::deliver, support};
 
 #[tokio::test(start_paused = true)]
@@ -32,23 +28,13 @@ async fn a_pod_that_hangs_does_not_keep_a_second_change_from_the_other() {
     );
     server.create(route(&["/a"]));
     let handles = pods.each_ref().map(|pod| pod.handle());
-    let overrides = Overrides {
-        tyk: Some(Arc::new(move |context, drifted| {
-            let handles = handles.clone();
-            let pools = Pools::new(None, Limits::default()).unwrap();
-            let pools = pools.through(Arc::new(move |request| {
-                let is_second = request.url().host_str() == Some("127.0.0.2");
-                Box::pin(deliver(handles[usize::from(is_second)].clone(), request))
-            }));
-            let cluster = (&context.client, &context.hub, "cluster.local");
-            let may_write = Arc::new(|| true);
-            controllers::build_reach(cluster, Arc::new(pools), may_write, drifted, TykMeter::default())
-        })),
-        ..Overrides::default()
-    };
+    let pools = support::lead_through(Arc::new(move |request| {
+        let is_second = request.url().host_str() == Some("127.0.0.2");
+        Box::pin(deliver(handles[usize::from(is_second)].clone(), request))
+    }));
     let options = support::tyk_options(controllers::Options::default());
-    let (client, metrics) = (server.client_as(OPERATOR), Metrics::default());
-    let _app = routewright::app::start(client, Leadership::always(), metrics, &options, overrides).unwrap();
+    let reach = support::reach_tyk(pools, Default::default());
+    let _app = support::start_before_tyk(&server, Leadership::always(), &options, reach);
     sleep(Duration::from_secs(30)).await;
     let served = |pod: usize| Vec::from_iter(pods[pod].loaded().into_keys());
     assert_eq!([served(0), served(1)], [ids(&["/a"]), ids(&["/a"])]);

@@ -10,15 +10,13 @@ use std::{
 };
 
 use fake_apiserver::{ApiServer, Crash, Mark, Matcher};
-use reconcile_kit::{Context, metrics::Metrics, run::leadership::Leadership};
-use routewright::app::{App, Overrides};
+use reconcile_kit::run::leadership::Leadership;
+use routewright::app::App;
 use routewright_tyk::{
     Settings,
-    client::http::{Limits, MayWrite, Pools},
-    contexts::{KubeConnector, KubeContexts},
-    controllers::{self, Reach},
-    metrics::TykMeter,
-    sync::{Fleets, SyncSettings},
+    client::http::{Limits, Pools},
+    controllers,
+    sync::SyncSettings,
     translate::{Owner, stamp::OWNER},
 };
 use routewright_tyk_double::{Fault, Side};
@@ -89,35 +87,8 @@ fn operator(server: &ApiServer, kind: &Kind, sweep_after: Duration, settings: Se
         sweep_after,
         ..SyncSettings::default()
     };
-    let reach = move |context: &Context, drifted| {
-        let may_write: MayWrite = Arc::new(|| true);
-        let pools = Arc::new(Pools::new(None, Limits::default()).unwrap());
-        let client = context.client.clone();
-        let connector =
-            KubeConnector::new(client.clone(), pools, Arc::clone(&may_write), TykMeter::default());
-        Reach {
-            sync: Arc::new(Fleets::new(
-                Arc::new(connector),
-                drifted,
-                may_write,
-                quick.clone(),
-            )),
-            contexts: Arc::new(KubeContexts(client)),
-        }
-    };
-    let overrides = Overrides {
-        tyk: Some(Arc::new(reach)),
-        ..Overrides::default()
-    };
-    let client = server.client_as(OPERATOR);
-    routewright::app::start(
-        client,
-        Leadership::always(),
-        Metrics::default(),
-        &options,
-        overrides,
-    )
-    .unwrap()
+    let reach = support::reach_tyk(Pools::new(None, Limits::default()).unwrap(), quick);
+    support::start_before_tyk(server, Leadership::always(), &options, reach)
 }
 
 pub(crate) struct Real {

@@ -8,10 +8,7 @@ use std::{
 use serde_json::json;
 use tracing_subscriber::{filter::dynamic_filter_fn, fmt::format::FmtSpan, prelude::*};
 
-use super::{
-    bench::*,
-    tyks::{Where, everywhere},
-};
+use super::{bench::*, everywhere::everywhere};
 
 everywhere!(secrets_are_in_no_log_line_span_event_or_status,);
 
@@ -56,7 +53,7 @@ const SECRETS: [&str; 4] = [
     "s3cret-token",
 ];
 
-async fn secrets_are_in_no_log_line_span_event_or_status(place: Where) {
+async fn secrets_are_in_no_log_line_span_event_or_status(place: Kind) {
     listen();
     let mut bench = Bench::at_with(&place, [route_named("neighbour", "n.example.com", &["/"])]).await;
     let neighbour = bench.tyk.at(URL);

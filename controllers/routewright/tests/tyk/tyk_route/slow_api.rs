@@ -5,11 +5,7 @@ use std::{sync::Arc, time::Duration};
 use fake_apiserver::{ApiServer, Fault, Matcher, Times};
 use reconcile_kit::run::{Leadership, LeaseTiming};
 use routewright::app::{self, App, Overrides};
-use routewright_tyk::{
-    client::http::{Limits, Pools},
-    controllers,
-    metrics::TykMeter,
-};
+use routewright_tyk::{client::http::Pools, controllers};
 use routewright_tyk_double::Handle;
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -45,8 +41,7 @@ fn build_slice(uid: &str, is_ready: bool) -> Value {
 
 /// Returns the pools of a Tyk that needs a quarter of a second for each request.
 fn lead_to(pod: Handle) -> Pools {
-    let pools = Pools::new(None, Limits::default()).unwrap();
-    pools.through(Arc::new(move |request| {
+    support::lead_through(Arc::new(move |request| {
         let pod = pod.clone();
         Box::pin(async move {
             sleep(Duration::from_millis(250)).await;
@@ -71,12 +66,8 @@ impl SlowCluster {
                 &["/"],
             ));
         }
-        let handle = pod.handle();
         let overrides = Overrides {
-            tyk: Some(Arc::new(move |context, drifted| {
-                let pools = Arc::new(lead_to(handle.clone()));
-                controllers::build_leader_reach(context, "cluster.local", pools, drifted, TykMeter::default())
-            })),
+            tyk: Some(support::reach_tyk(lead_to(pod.handle()), Default::default())),
             ..Overrides::default()
         };
         let options = support::tyk_options(controllers::Options::default());

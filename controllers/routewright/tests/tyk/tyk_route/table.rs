@@ -3,10 +3,7 @@
 use routewright_tyk::client::TykErrorClass;
 use serde_json::{Value, json};
 
-use super::{
-    bench::*,
-    tyks::{Where, everywhere},
-};
+use super::{bench::*, everywhere::everywhere};
 
 everywhere!(
     what_may_pass_keeps_the_api_as_it_was_written_last,
@@ -127,7 +124,7 @@ fn reason(bench: &Bench) -> String {
     reason.split(':').next().unwrap().to_owned()
 }
 
-async fn what_may_pass_keeps_the_api_as_it_was_written_last(place: Where) {
+async fn what_may_pass_keeps_the_api_as_it_was_written_last(place: Kind) {
     for (wanted, hinder) in keeps() {
         let mut bench = Bench::at_with(&place, [route(&["/a", "/b"])]).await;
         set_document(&bench, Some(oas()));
@@ -140,13 +137,13 @@ async fn what_may_pass_keeps_the_api_as_it_was_written_last(place: Where) {
         assert_eq!(bench.tyk.at(URL), before, "{wanted}");
         assert_eq!(bench.annotation(), bench.remembers(&["/a", "/b"]), "{wanted}");
         // and a restart changes nothing of that
-        bench.restart();
+        bench.restart().await;
         assert_eq!(bench.settle().await, NOTHING, "{wanted}");
         assert_eq!(bench.tyk.writes(), NOTHING, "{wanted}");
     }
 }
 
-async fn a_faulty_first_definition_closes_the_open_apis(place: Where) {
+async fn a_faulty_first_definition_closes_the_open_apis(place: Kind) {
     for (wanted, hinder) in keeps().into_iter().skip(1) {
         let mut bench = Bench::at_with(&place, [route(&["/a", "/b"])]).await;
         hinder(&bench);
@@ -154,13 +151,13 @@ async fn a_faulty_first_definition_closes_the_open_apis(place: Where) {
         assert_eq!(reason(&bench), wanted);
         assert_eq!(list_closed(&bench), ids(&["/a", "/b"]), "{wanted}");
         bench.tyk.writes();
-        bench.restart();
+        bench.restart().await;
         bench.settle().await;
         assert_eq!(bench.tyk.writes(), NOTHING, "{wanted}");
     }
 }
 
-async fn what_may_pass_lets_no_request_through_where_there_was_no_api(place: Where) {
+async fn what_may_pass_lets_no_request_through_where_there_was_no_api(place: Kind) {
     for (wanted, hinder) in keeps() {
         let mut bench = Bench::at(&place).await;
         hinder(&bench);
@@ -183,7 +180,7 @@ async fn what_may_pass_lets_no_request_through_where_there_was_no_api(place: Whe
     }
 }
 
-async fn an_unreadable_definition_never_opens_an_api_and_a_readable_one_protects_it(place: Where) {
+async fn an_unreadable_definition_never_opens_an_api_and_a_readable_one_protects_it(place: Kind) {
     // given a route that begins its life with a definition whose ConfigMap is not there
     let mut bench = Bench::at(&place).await;
     let [map, definition] = definition(oas());
@@ -212,7 +209,7 @@ async fn an_unreadable_definition_never_opens_an_api_and_a_readable_one_protects
     assert_eq!(list_closed(&bench), ids(&["/new"]));
 }
 
-async fn what_is_over_removes_the_api(place: Where) {
+async fn what_is_over_removes_the_api(place: Kind) {
     for (wanted, hinder) in removes() {
         let mut bench = Bench::at_with(&place, [route(&["/a", "/b"])]).await;
         hinder(&bench);
@@ -228,7 +225,7 @@ async fn what_is_over_removes_the_api(place: Where) {
     }
 }
 
-async fn a_rule_a_path_or_a_host_that_is_gone_takes_its_api_along(place: Where) {
+async fn a_rule_a_path_or_a_host_that_is_gone_takes_its_api_along(place: Kind) {
     let mut bench = Bench::at_with(&place, [route(&["/a", "/b"])]).await;
     bench.edit(paths(&["/b"]));
     bench.settle().await;
@@ -239,7 +236,7 @@ async fn a_rule_a_path_or_a_host_that_is_gone_takes_its_api_along(place: Where) 
     assert_ne!(bench.tyk.ids(URL), ids(&["/b"]));
 }
 
-async fn a_claim_that_is_lost_removes_the_api_and_one_that_is_won_brings_it(place: Where) {
+async fn a_claim_that_is_lost_removes_the_api_and_one_that_is_won_brings_it(place: Kind) {
     // given an older route on the host and path of a younger one
     let mut bench = Bench::at_with(&place, [route_named("a-older", "a.example.com", &["/x"])]).await;
     bench.server.create(route(&["/a", "/x"]));
@@ -258,7 +255,7 @@ async fn a_claim_that_is_lost_removes_the_api_and_one_that_is_won_brings_it(plac
     assert_eq!(bench.tyk.ids(URL), ids(&["/a", "/x"]));
 }
 
-async fn a_shared_data_plane_serves_a_place_once(place: Where) {
+async fn a_shared_data_plane_serves_a_place_once(place: Kind) {
     let mut bench = Bench::at(&place).await;
     bench.server.create(gateway("second", "tyk"));
     let mut object = route(&["/a"]);
@@ -271,7 +268,7 @@ async fn a_shared_data_plane_serves_a_place_once(place: Where) {
     assert_eq!(bench.tyk.ids(URL), ids(&["/a"]));
 }
 
-async fn tyk_unreachable_keeps_what_stands_and_is_translation_failed(place: Where) {
+async fn tyk_unreachable_keeps_what_stands_and_is_translation_failed(place: Kind) {
     let mut bench = Bench::at_with(&place, [route(&["/a"])]).await;
     let before = bench.tyk.at(URL);
     bench.tyk.breaks(Some(TykErrorClass::Unreachable));
@@ -294,7 +291,7 @@ async fn tyk_unreachable_keeps_what_stands_and_is_translation_failed(place: Wher
     assert_ne!(bench.tyk.writes(), NOTHING);
 }
 
-async fn a_reference_that_does_not_resolve_answers_500_by_the_unresolved_backend(place: Where) {
+async fn a_reference_that_does_not_resolve_answers_500_by_the_unresolved_backend(place: Kind) {
     for (reference, wanted) in [
         (
             json!({"name": "web", "namespace": "infra", "port": 80}),

@@ -1,127 +1,14 @@
-//! The whole operator: watches, model, triggers and the controllers of Tyk side by side, with the stand-in for Tyk and a paused clock.
+//! Which change wakes which route, and what a change costs, with all controllers of Tyk side by side.
 
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
-use fake_apiserver::{ApiServer, Call, Fault, Matcher, Times, Verb};
-use reconcile_kit::{metrics::Metrics, run::leadership::Leadership};
-use routewright::app::{App, Overrides};
-use routewright_tyk::{
-    Settings,
-    client::TykErrorClass,
-    contexts::KubeContexts,
-    controllers::{self, Reach},
-};
+use fake_apiserver::{Call, Fault, Matcher, Times, Verb};
+use reconcile_kit::run::leadership::Leadership;
+use routewright_tyk::client::TykErrorClass;
 use serde_json::{Value, json};
 
-use super::{
-    bench::{
-        self, OPERATOR, URL, class, context, gateway, id, ids, installed, paths, route, route_named, secret,
-    },
-    http::Tyks,
-    tyks::Where,
-};
+use super::bench::*;
 use crate::support::{self, eventually};
-
-struct Whole {
-    server: ApiServer,
-    tyk: Tyks,
-    app: Option<App>,
-    mark: fake_apiserver::Mark,
-    settings: Settings,
-}
-
-impl Whole {
-    async fn begin(routes: impl IntoIterator<Item = Value>) -> Self {
-        let server = installed();
-        for route in routes {
-            server.create(route);
-        }
-        let mark = server.mark();
-        let mut whole = Self {
-            server,
-            tyk: Tyks::start(&Where::Memory, URL).await,
-            app: None,
-            mark,
-            settings: Settings::default(),
-        };
-        whole.start();
-        whole.quiet().await;
-        whole.tyk.writes();
-        whole.tyk.reads();
-        whole
-    }
-
-    fn start(&mut self) {
-        self.start_as(Leadership::always());
-    }
-
-    fn start_as(&mut self, leadership: Leadership) {
-        let options = support::tyk_options(controllers::Options {
-            definitions: true,
-            settings: self.settings.clone(),
-            ..Default::default()
-        });
-        let tyk = self.tyk.clone();
-        let overrides = Overrides {
-            tyk: Some(Arc::new(move |context, drifted| Reach {
-                sync: Arc::new(tyk.build_sync(context.client.clone(), drifted)),
-                contexts: Arc::new(KubeContexts(context.client.clone())),
-            })),
-            ..Overrides::default()
-        };
-        let client = self.server.client_as(OPERATOR);
-        let app = routewright::app::start(client, leadership, Metrics::default(), &options, overrides);
-        self.app = Some(app.unwrap());
-    }
-
-    async fn restart(&mut self) -> Vec<String> {
-        self.app.take().unwrap().shutdown().await;
-        self.quiet().await;
-        self.start();
-        self.quiet().await
-    }
-
-    /// Waits until the operator asks for nothing for a while; its reads and writes besides watches, events and lists.
-    async fn quiet(&mut self) -> Vec<String> {
-        let mut seen = usize::MAX;
-        loop {
-            tokio::time::sleep(Duration::from_secs(2)).await;
-            let calls = self.server.calls_since(self.mark);
-            if calls.len() == seen {
-                self.mark = self.server.mark();
-                return support::lines(&calls);
-            }
-            seen = calls.len();
-        }
-    }
-
-    /// Everything that the operator asks for in this time.
-    async fn pass(&mut self, time: Duration) -> Vec<Call> {
-        tokio::time::sleep(time).await;
-        let calls = self.server.calls_since(self.mark);
-        self.mark = self.server.mark();
-        calls
-    }
-
-    fn accepted(&self, name: &str) -> String {
-        let route = self.server.get("HTTPRoute", "shop", name).unwrap_or_default();
-        let conditions = route["status"]["parents"][0]["conditions"].as_array().cloned();
-        let found = conditions.into_iter().flatten().find(|c| c["type"] == "Accepted");
-        found.map_or("-".into(), |c| {
-            format!("{}: {}", c["reason"], c["message"]).replace('"', "")
-        })
-    }
-
-    fn attached(&self) -> Value {
-        let gateway = self.server.get("Gateway", "infra", "edge").unwrap();
-        gateway["status"]["listeners"][0]["attachedRoutes"].clone()
-    }
-
-    fn events(&self, reason: &str) -> usize {
-        let events = self.server.list("Event", "");
-        events.iter().filter(|event| event["reason"] == reason).count()
-    }
-}
 
 /// Lines about routes.
 fn of_routes(lines: Vec<String>) -> Vec<String> {
@@ -133,51 +20,49 @@ fn of_routes(lines: Vec<String>) -> Vec<String> {
 
 #[tokio::test(start_paused = true)]
 async fn a_route_lives_through_all_controllers_with_one_status_write_per_change() {
-    let mut whole = Whole::begin([]).await;
-    whole.server.create(route(&["/a"]));
-    let lines = of_routes(whole.quiet().await);
+    let mut bench = Bench::with([]).await;
+    bench.server.create(route(&["/a"]));
+    let lines = of_routes(bench.quiet().await);
     let (metadata, status) = (
         "PATCH(merge) httproutes shop/r -> 200",
         "PATCH(merge) httproutes/status shop/r -> 200",
     );
     assert_eq!(lines, [metadata, status]);
     assert_eq!(
-        (whole.accepted("r"), whole.attached()),
-        ("Accepted: 1 API".into(), json!(1))
+        (bench.accepted(), bench.attached()),
+        ("True/Accepted: 1 API".into(), 1)
     );
     // when it changes
-    whole.server.edit("HTTPRoute", "shop", "r", paths(&["/a", "/b"]));
-    assert_eq!(of_routes(whole.quiet().await), [metadata, status]);
-    assert_eq!(whole.tyk.ids(URL), ids(&["/a", "/b"]));
+    bench.server.edit("HTTPRoute", "shop", "r", paths(&["/a", "/b"]));
+    assert_eq!(of_routes(bench.quiet().await), [metadata, status]);
+    assert_eq!(bench.tyk.ids(URL), ids(&["/a", "/b"]));
     // when the Gateway lets it in no more, and again
     let listener = |from: &str| {
         json!({"spec": {"listeners": [{"name": "web", "protocol": "HTTP", "port": 80,
                                        "allowedRoutes": {"namespaces": {"from": from}}}]}})
     };
-    whole.server.edit("Gateway", "infra", "edge", listener("Same"));
-    whole.quiet().await;
-    assert_eq!((whole.tyk.ids(URL), whole.attached()), (vec![], json!(0)));
-    whole.server.edit("Gateway", "infra", "edge", listener("All"));
-    whole.quiet().await;
-    assert_eq!(
-        (whole.tyk.ids(URL), whole.attached()),
-        (ids(&["/a", "/b"]), json!(1))
-    );
+    bench.server.edit("Gateway", "infra", "edge", listener("Same"));
+    bench.quiet().await;
+    assert_eq!((bench.tyk.ids(URL), bench.attached()), (vec![], 0));
+    bench.server.edit("Gateway", "infra", "edge", listener("All"));
+    bench.quiet().await;
+    assert_eq!((bench.tyk.ids(URL), bench.attached()), (ids(&["/a", "/b"]), 1));
     // when it is deleted
-    whole.server.delete("HTTPRoute", "shop", "r");
-    assert_eq!(of_routes(whole.quiet().await), [metadata]);
-    assert_eq!((whole.tyk.ids(URL), whole.attached()), (vec![], json!(0)));
+    bench.server.delete("HTTPRoute", "shop", "r");
+    assert_eq!(of_routes(bench.quiet().await), [metadata]);
+    assert_eq!((bench.tyk.ids(URL), bench.attached()), (vec![], 0));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_restart_writes_nothing_and_an_hour_asks_the_cluster_for_nothing() {
     let routes = (0..20).map(|n| route_named(&format!("n{n}"), &format!("n{n}.example.com"), &["/", "/x"]));
-    let mut whole = Whole::begin(routes).await;
-    assert_eq!(whole.tyk.ids(URL).len(), 40);
+    let mut bench = Bench::with(routes).await;
+    assert_eq!(bench.tyk.ids(URL).len(), 40);
     for _ in 0..2 {
+        bench.restart().await;
         assert_eq!(
-            whole
-                .restart()
+            bench
+                .quiet()
                 .await
                 .iter()
                 .filter(|l| !l.starts_with("GET"))
@@ -185,56 +70,56 @@ async fn a_restart_writes_nothing_and_an_hour_asks_the_cluster_for_nothing() {
             0
         );
         // The probes of sync and of the condition Connected, and one read of each API.
-        assert_eq!((whole.tyk.writes(), whole.tyk.reads()), (vec![], 2 + 40));
+        assert_eq!((bench.tyk.writes(), bench.tyk.reads()), (vec![], 2 + 40));
     }
-    let calls = whole.pass(Duration::from_secs(3_600)).await;
+    let calls = bench.pass(Duration::from_secs(3_600)).await;
     let asked: Vec<&Call> = calls.iter().filter(|call| call.user == OPERATOR).collect();
     let watches = asked
         .iter()
         .filter(|call| !call.verb.is_write() && !call.verb.is_read());
     assert_eq!(asked.len(), watches.count(), "{asked:?}");
-    assert_eq!(whole.tyk.writes(), Vec::<String>::new());
+    assert_eq!(bench.tyk.writes(), Vec::<String>::new());
 }
 
 #[tokio::test(start_paused = true)]
 async fn many_routes_at_once_are_one_status_write_each_and_few_of_their_gateway() {
-    let mut whole = Whole::begin([]).await;
-    whole.tyk.reloads_in(Duration::from_secs(1));
+    let mut bench = Bench::with([]).await;
+    bench.tyk.reloads_in(Duration::from_secs(1));
     for n in 0..200 {
-        whole.server.create(route_named(
+        bench.server.create(route_named(
             &format!("n{n}"),
             &format!("n{n}.example.com"),
             &["/"],
         ));
     }
-    let lines = whole.quiet().await;
+    let lines = bench.quiet().await;
     let count = |part: &str| lines.iter().filter(|line| line.contains(part)).count();
     assert_eq!((count("httproutes/status"), count("httproutes shop")), (200, 200));
     assert!(count("gateways/status") <= 20, "{}", count("gateways/status"));
-    assert_eq!((whole.attached(), whole.tyk.writes().len()), (json!(200), 200));
+    assert_eq!((bench.attached(), bench.tyk.writes().len()), (200, 200));
     // The first reload shows what an earlier process left.
-    assert!(whole.tyk.count_loads(URL) <= 4, "{}", whole.tyk.count_loads(URL));
+    assert!(bench.tyk.count_loads(URL) <= 4, "{}", bench.tyk.count_loads(URL));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_route_that_changes_or_goes_while_it_waits_for_tyk_ends_as_its_last_spec_says() {
     // given two routes that wait for a reload
-    let mut whole = Whole::begin([]).await;
-    whole.tyk.reloads_in(Duration::from_secs(1));
-    whole.server.create(route(&["/a"]));
-    whole
+    let mut bench = Bench::with([]).await;
+    bench.tyk.reloads_in(Duration::from_secs(1));
+    bench.server.create(route(&["/a"]));
+    bench
         .server
         .create(route_named("gone", "gone.example.com", &["/"]));
-    whole.pass(Duration::from_millis(500)).await;
-    assert_eq!(whole.accepted("r"), "-");
+    bench.pass(Duration::from_millis(500)).await;
+    assert_eq!(bench.accepted(), "-");
     // when one is edited and the other is deleted
-    whole.server.edit("HTTPRoute", "shop", "r", paths(&["/b"]));
-    whole.server.delete("HTTPRoute", "shop", "gone");
-    whole.pass(Duration::from_secs(30)).await;
+    bench.server.edit("HTTPRoute", "shop", "r", paths(&["/b"]));
+    bench.server.delete("HTTPRoute", "shop", "gone");
+    bench.pass(Duration::from_secs(30)).await;
     // then only the last API is left
-    assert_eq!(whole.tyk.ids(URL), ids(&["/b"]));
-    assert_eq!(whole.accepted("r"), "Accepted: 1 API");
-    assert!(whole.server.get("HTTPRoute", "shop", "gone").is_none());
+    assert_eq!(bench.tyk.ids(URL), ids(&["/b"]));
+    assert_eq!(bench.accepted(), "True/Accepted: 1 API");
+    assert!(bench.server.get("HTTPRoute", "shop", "gone").is_none());
 }
 
 #[tokio::test(start_paused = true)]
@@ -243,71 +128,69 @@ async fn a_way_to_tyk_that_comes_back_wakes_whoever_waits_for_it() {
         ("OperatorContext", "main", context("main", URL)),
         ("Secret", "credential", secret("credential")),
     ] {
-        let mut whole = Whole::begin([route(&["/a"])]).await;
-        whole.server.delete("HTTPRoute", "shop", "r");
-        whole.server.delete(kind, "tyk", name);
-        whole.server.delete("Gateway", "infra", "edge");
-        whole.server.delete("GatewayClass", "", "tyk");
+        let mut bench = Bench::with([route(&["/a"])]).await;
+        bench.server.delete("HTTPRoute", "shop", "r");
+        bench.server.delete(kind, "tyk", name);
+        bench.server.delete("Gateway", "infra", "edge");
+        bench.server.delete("GatewayClass", "", "tyk");
         // long enough for the retries to be minutes apart
-        whole.pass(Duration::from_secs(1_500)).await;
-        assert!(whole.server.get("HTTPRoute", "shop", "r").is_some(), "{kind}");
-        assert_eq!(whole.events("CleanupBlocked"), 1, "{kind}");
+        bench.pass(Duration::from_secs(1_500)).await;
+        assert!(bench.server.get("HTTPRoute", "shop", "r").is_some(), "{kind}");
+        assert_eq!(bench.event("CleanupBlocked").len(), 1, "{kind}");
         // when it is back, then the route does not wait for a timer
-        whole.server.create(back);
-        whole.pass(Duration::from_secs(5)).await;
-        assert!(whole.server.get("HTTPRoute", "shop", "r").is_none(), "{kind}");
-        assert_eq!(whole.tyk.ids(URL), Vec::<String>::new(), "{kind}");
+        bench.server.create(back);
+        bench.pass(Duration::from_secs(5)).await;
+        assert!(bench.server.get("HTTPRoute", "shop", "r").is_none(), "{kind}");
+        assert_eq!(bench.tyk.ids(URL), Vec::<String>::new(), "{kind}");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn secrets_that_a_blocked_route_does_not_wait_for_wake_nobody() {
-    let mut whole = Whole::begin([route(&["/a"])]).await;
-    whole.server.delete("OperatorContext", "tyk", "main");
-    whole.server.delete("HTTPRoute", "shop", "r");
-    whole.pass(Duration::from_secs(1_500)).await;
-    assert_eq!(whole.events("CleanupBlocked"), 1);
+    let mut bench = Bench::with([route(&["/a"])]).await;
+    bench.server.delete("OperatorContext", "tyk", "main");
+    bench.server.delete("HTTPRoute", "shop", "r");
+    bench.pass(Duration::from_secs(1_500)).await;
+    assert_eq!(bench.event("CleanupBlocked").len(), 1);
     // when Secrets come and change that have nothing to do with it
     let mut asked = Vec::new();
     for round in 0..2 {
         for n in 0..20 {
-            whole.server.create(secret(&format!("other-{round}-{n}")));
+            bench.server.create(secret(&format!("other-{round}-{n}")));
         }
-        let calls = support::lines(&whole.pass(Duration::from_secs(5)).await);
+        let calls = support::lines(&bench.pass(Duration::from_secs(5)).await);
         asked.extend(calls.into_iter().filter(|line| line.contains("operatorcontexts")));
     }
     // then no request asks where its context leads, apart from the route's own retry, which one round at most can meet
     assert!(asked.len() <= 1, "{asked:?}");
     // and another context changes nothing, but its own does
-    whole.server.create(context("second", bench::OTHER));
-    whole.pass(Duration::from_secs(5)).await;
-    assert!(whole.server.get("HTTPRoute", "shop", "r").is_some());
-    whole.server.create(context("main", URL));
-    whole.pass(Duration::from_secs(5)).await;
-    assert!(whole.server.get("HTTPRoute", "shop", "r").is_none());
+    bench.server.create(context("second", OTHER));
+    bench.pass(Duration::from_secs(5)).await;
+    assert!(bench.server.get("HTTPRoute", "shop", "r").is_some());
+    bench.server.create(context("main", URL));
+    bench.pass(Duration::from_secs(5)).await;
+    assert!(bench.server.get("HTTPRoute", "shop", "r").is_none());
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_credential_that_is_replaced_wakes_a_route_that_it_kept_from_going() {
-    let mut whole = Whole::begin([route(&["/a"])]).await;
-    whole.tyk.breaks(Some(TykErrorClass::Denied));
-    whole.server.delete("HTTPRoute", "shop", "r");
+    let mut bench = Bench::with([route(&["/a"])]).await;
+    let set_credential = |bench: &Bench, text: &str| {
+        let data = json!({"data": {"TYK_AUTH": k8s_openapi::ByteString(text.into())}});
+        bench.server.edit("Secret", "tyk", "credential", data);
+    };
+    set_credential(&bench, "wrong");
+    bench.quiet().await;
+    bench.server.delete("HTTPRoute", "shop", "r");
     // long enough for a second look at the timer, which is minutes apart
-    whole.pass(Duration::from_secs(400)).await;
-    assert!(whole.server.get("HTTPRoute", "shop", "r").is_some());
-    assert_eq!(whole.events("DeletionFailed"), 1);
+    bench.pass(Duration::from_secs(400)).await;
+    assert!(bench.server.get("HTTPRoute", "shop", "r").is_some());
+    assert_eq!(bench.event("DeletionFailed").len(), 1);
     // when the credential is replaced, then the route does not wait for a timer
-    whole.tyk.breaks(None);
-    let other = k8s_openapi::ByteString(b"another".to_vec());
-    whole.server.edit(
-        "Secret",
-        "tyk",
-        "credential",
-        json!({"data": {"TYK_AUTH": other}}),
-    );
-    whole.pass(Duration::from_secs(10)).await;
-    assert!(whole.server.get("HTTPRoute", "shop", "r").is_none());
-    assert_eq!(whole.tyk.ids(URL), Vec::<String>::new());
+    set_credential(&bench, crate::places::CREDENTIAL);
+    bench.pass(Duration::from_secs(10)).await;
+    assert!(bench.server.get("HTTPRoute", "shop", "r").is_none());
+    assert_eq!(bench.tyk.ids(URL), Vec::<String>::new());
 }
 
 #[tokio::test(start_paused = true)]
@@ -326,68 +209,65 @@ async fn everything_deleted_in_one_moment_in_any_order_leaves_no_api_and_no_fina
             if backwards {
                 order.reverse();
             }
-            let mut whole = Whole::begin([route(&["/a", "/b"])]).await;
+            let mut bench = Bench::with([route(&["/a", "/b"])]).await;
             for (kind, namespace, name) in &order {
-                whole.server.delete(kind, namespace, name);
+                bench.server.delete(kind, namespace, name);
             }
-            whole.pass(Duration::from_secs(30)).await;
-            if whole.server.get("HTTPRoute", "shop", "r").is_some() {
-                assert_eq!(whole.events("CleanupBlocked"), 1, "{order:?}");
-                whole.server.create(secret("credential"));
-                whole.server.create(context("main", URL));
-                whole.pass(Duration::from_secs(5)).await;
+            bench.pass(Duration::from_secs(30)).await;
+            if bench.server.get("HTTPRoute", "shop", "r").is_some() {
+                assert_eq!(bench.event("CleanupBlocked").len(), 1, "{order:?}");
+                bench.server.create(secret("credential"));
+                bench.server.create(context("main", URL));
+                bench.pass(Duration::from_secs(5)).await;
             }
-            assert!(whole.server.get("HTTPRoute", "shop", "r").is_none(), "{order:?}");
-            assert_eq!(whole.tyk.ids(URL), Vec::<String>::new(), "{order:?}");
-            assert!(whole.server.get("GatewayClass", "", "tyk").is_none(), "{order:?}");
+            assert!(bench.server.get("HTTPRoute", "shop", "r").is_none(), "{order:?}");
+            assert_eq!(bench.tyk.ids(URL), Vec::<String>::new(), "{order:?}");
+            assert!(bench.server.get("GatewayClass", "", "tyk").is_none(), "{order:?}");
         }
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_route_learns_at_once_that_its_tyk_is_back() {
-    let mut whole = Whole::begin([route(&["/a"])]).await;
-    whole.tyk.breaks(Some(TykErrorClass::Unreachable));
-    whole.server.edit("HTTPRoute", "shop", "r", paths(&["/a", "/b"]));
-    whole.pass(Duration::from_secs(1_500)).await;
+    let mut bench = Bench::with([route(&["/a"])]).await;
+    bench.tyk.breaks(Some(TykErrorClass::Unreachable));
+    bench.server.edit("HTTPRoute", "shop", "r", paths(&["/a", "/b"]));
+    bench.pass(Duration::from_secs(1_500)).await;
     assert!(
-        whole.accepted("r").starts_with("TranslationFailed"),
+        bench.accepted().starts_with("False/TranslationFailed"),
         "{}",
-        whole.accepted("r")
+        bench.accepted()
     );
-    assert_eq!(whole.attached(), json!(0));
-    // when the connection is back, then the route does not wait for a timer
-    whole.tyk.breaks(None);
-    whole.quiet().await;
+    assert_eq!(bench.attached(), 0);
+    // when the connection is back, then the route waits only for the next probe, and not for its own timer
+    bench.tyk.breaks(None);
+    bench.pass(Duration::from_secs(75)).await;
     assert_eq!(
-        (whole.accepted("r"), whole.attached()),
-        ("Accepted: 2 APIs".into(), json!(1))
+        (bench.accepted(), bench.attached()),
+        ("True/Accepted: 2 APIs".into(), 1)
     );
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_class_that_appears_late_and_one_that_is_exchanged_find_their_routes() {
-    let mut whole = Whole::begin([route(&["/a"])]).await;
-    whole.server.create(context("second", bench::OTHER));
-    whole.server.create(class("two", "second"));
-    whole.server.create(gateway("far", "two"));
+    let mut bench = Bench::with([route(&["/a"])]).await;
+    bench.server.create(context("second", OTHER));
+    bench.server.create(class("two", "second"));
+    bench.server.create(gateway("far", "two"));
     let parents = json!([{"name": "far", "namespace": "infra"}]);
-    whole
+    bench
         .server
         .edit("HTTPRoute", "shop", "r", json!({"spec": {"parentRefs": parents}}));
-    whole.quiet().await;
-    assert_eq!(
-        (whole.tyk.ids(URL).len(), whole.tyk.ids(bench::OTHER).len()),
-        (0, 1)
-    );
-    assert_eq!(whole.attached(), json!(0));
-    eventually(&whole.server, "an entry for the new Gateway", || {
-        let route = whole.server.get("HTTPRoute", "shop", "r")?;
+    bench.quiet().await;
+    assert_eq!((bench.tyk.ids(URL).len(), bench.tyk.ids(OTHER).len()), (0, 1));
+    assert_eq!(bench.attached(), 0);
+    eventually(&bench.server, "an entry for the new Gateway", || {
+        let route = bench.server.get("HTTPRoute", "shop", "r")?;
         (route["status"]["parents"][0]["parentRef"]["name"] == "far").then_some(())
     })
     .await;
     assert!(
-        !whole.tyk.ids(bench::OTHER).contains(&id("/a")),
+        !bench.tyk.ids(OTHER).contains(&id("/a")),
         "another Gateway, another id"
     );
 }
@@ -400,9 +280,9 @@ async fn a_new_leader_writes_no_attached_document_that_it_knows_to_be_old() {
         json!({"oas.json": document.to_string()})
     };
     // given a follower that has read the first version of a document, and cannot read the second
-    let mut whole = Whole::begin([]).await;
-    whole.app.take().unwrap().shutdown().await;
-    let (server, metadata) = (whole.server.clone(), json!({"namespace": "shop", "name": "base"}));
+    let mut bench = Bench::with([]).await;
+    bench.stop().await;
+    let (server, metadata) = (bench.server.clone(), json!({"namespace": "shop", "name": "base"}));
     server.create(route(&["/a"]));
     server.create(json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data(1)}));
     server.create(
@@ -411,110 +291,111 @@ async fn a_new_leader_writes_no_attached_document_that_it_knows_to_be_old() {
                  "targetRefs": [{"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "name": "r"}]}}),
     );
     let leadership = Leadership::fixed(false);
-    whole.start_as(leadership.clone());
-    whole.quiet().await;
+    let reach = bench.build_reach();
+    bench.start_with(leadership.clone(), reach);
+    bench.quiet().await;
     let failing = server.fault(
         Matcher::verb(Verb::Get).resource("configmaps"),
         Fault::Status(503),
         Times::Always,
     );
     server.edit("ConfigMap", "shop", "base", json!({"data": data(2)}));
-    whole.pass(Duration::from_secs(1)).await;
+    bench.pass(Duration::from_secs(1)).await;
     // when it begins to lead, then the route waits
     leadership.set(true);
-    whole.pass(Duration::from_secs(60)).await;
-    assert_eq!(whole.tyk.writes().len(), 0);
+    bench.pass(Duration::from_secs(60)).await;
+    assert_eq!(bench.tyk.writes().len(), 0);
     // until the second version can be read
     server.unfault(failing);
-    whole.pass(Duration::from_secs(60)).await;
-    assert_eq!(whole.tyk.writes().len(), 1, "{}", whole.accepted("r"));
+    bench.pass(Duration::from_secs(60)).await;
+    assert_eq!(bench.tyk.writes().len(), 1, "{}", bench.accepted());
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_entry_of_data_planes_moves_the_apis_of_a_gateway_to_another_tyk_and_back() {
     const SECOND: &str = "http://second.tyk.svc:8080";
-    let mut whole = Whole::begin([route(&["/a"])]).await;
-    let counts = |whole: &Whole| [URL, SECOND].map(|url| whole.tyk.ids(url).len());
+    let mut bench = Bench::with([route(&["/a"])]).await;
+    let counts = |bench: &Bench| [URL, SECOND].map(|url| bench.tyk.ids(url).len());
     // Given an entry without its extension, then nothing moves, and an event names the extension
-    whole.server.create(context("second", SECOND));
+    bench.server.create(context("second", SECOND));
     let entries = json!([{"gateways": ["infra/edge"], "contextName": "second"}]);
-    whole.server.edit(
+    bench.server.edit(
         "OperatorContext",
         "tyk",
         "main",
         json!({"spec": {"dataPlanes": entries}}),
     );
-    whole.quiet().await;
-    assert_eq!((counts(&whole), whole.events("DataPlanesIgnored")), ([1, 0], 1));
+    bench.quiet().await;
+    let mut events = bench.server.list("Event", "");
+    events.retain(|event| event["reason"] == "DataPlanesIgnored");
+    assert_eq!((counts(&bench), events.len()), ([1, 0], 1));
     // when the extension is enabled, then the API moves
-    whole.settings.extensions = "data-planes".parse().unwrap();
-    whole.restart().await;
-    assert_eq!(counts(&whole), [0, 1]);
+    bench.options.tyk.settings.extensions = "data-planes".parse().unwrap();
+    bench.restart().await;
+    bench.quiet().await;
+    assert_eq!(counts(&bench), [0, 1]);
     // when the entry is removed, then the API returns: the record leads to the Tyk that no class names now
-    whole.server.edit(
+    bench.server.edit(
         "OperatorContext",
         "tyk",
         "main",
         json!({"spec": {"dataPlanes": null}}),
     );
-    whole.quiet().await;
-    assert_eq!(counts(&whole), [1, 0]);
+    bench.quiet().await;
+    assert_eq!(counts(&bench), [1, 0]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_tyk_that_hangs_does_not_keep_a_second_change_from_the_other() {
-    let mut whole = Whole::begin([]).await;
-    for object in [
-        context("far", bench::OTHER),
-        class("far", "far"),
-        gateway("far", "far"),
-    ] {
-        whole.server.create(object);
+    let mut bench = Bench::with([]).await;
+    for object in [context("far", OTHER), class("far", "far"), gateway("far", "far")] {
+        bench.server.create(object);
     }
     let mut both = route(&["/a"]);
     both["spec"]["parentRefs"] = ["edge", "far"]
         .map(|name| json!({"namespace": "infra", "name": name}))
         .into();
-    whole.server.create(both);
-    whole.quiet().await;
-    whole.tyk.freeze(bench::OTHER);
+    bench.server.create(both);
+    bench.quiet().await;
+    bench.tyk.freeze(OTHER);
     for path in ["/b", "/c"] {
-        whole.server.edit("HTTPRoute", "shop", "r", paths(&[path]));
+        bench.server.edit("HTTPRoute", "shop", "r", paths(&[path]));
         // The old path waits a second for another route to take it.
-        whole.pass(Duration::from_secs(2)).await;
-        assert_eq!(whole.tyk.ids(URL), ids(&[path]));
+        bench.pass(Duration::from_secs(2)).await;
+        assert_eq!(bench.tyk.ids(URL), ids(&[path]));
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_policy_is_accepted_once_tyk_sends_no_more_plain_text() {
-    let mut whole = Whole::begin([route(&["/a"])]).await;
-    crate::tyk_resources::protocols::install_kinds(&whole.server);
-    whole.settings.extensions = "all,backend-tls".parse().unwrap();
-    whole.restart().await;
-    let route = whole.server.get("HTTPRoute", "shop", "r").unwrap();
+    let mut bench = Bench::with([route(&["/a"])]).await;
+    crate::tyk_resources::protocols::install_kinds(&bench.server);
+    bench.options.tyk.settings.extensions = "all,backend-tls".parse().unwrap();
+    bench.restart().await;
+    bench.quiet().await;
+    let route = bench.server.get("HTTPRoute", "shop", "r").unwrap();
     let backend = route["spec"]["rules"][0]["backendRefs"][0]["name"]
         .as_str()
         .unwrap();
-    let observe = |whole: &Whole| {
-        let policy = whole.server.get("BackendTLSPolicy", "shop", "safe").unwrap();
+    let observe = |bench: &Bench| {
+        let policy = bench.server.get("BackendTLSPolicy", "shop", "safe").unwrap();
         let is_plain = |document: &Value| document.to_string().contains(&format!("\"http://{backend}."));
         (
             policy["status"]["ancestors"][0]["conditions"][0]["reason"].clone(),
-            whole.tyk.at(URL).values().any(is_plain),
+            bench.tyk.at(URL).values().any(is_plain),
         )
     };
-    whole.tyk.refuse(URL);
-    whole.server.create(json!({
+    bench.tyk.refuse(URL);
+    bench.server.create(json!({
         "apiVersion": "gateway.networking.k8s.io/v1", "kind": "BackendTLSPolicy", "metadata": {"namespace": "shop", "name": "safe"},
         "spec": {
             "targetRefs": [{"group": "", "kind": "Service", "name": backend}],
             "validation": {"wellKnownCACertificates": "System", "hostname": format!("{backend}.shop.svc")},
         },
     }));
-    whole.pass(Duration::from_secs(20)).await;
-    assert_eq!(observe(&whole), (json!("Pending"), true));
-    whole.tyk.breaks(None);
-    whole.pass(Duration::from_secs(900)).await;
-    assert_eq!(observe(&whole), (json!("Accepted"), false));
+    bench.pass(Duration::from_secs(20)).await;
+    assert_eq!(observe(&bench), (json!("Pending"), true));
+    bench.tyk.breaks(None);
+    bench.pass(Duration::from_secs(900)).await;
+    assert_eq!(observe(&bench), (json!("Accepted"), false));
 }

@@ -1,14 +1,13 @@
 //! Tyk refuses a request or answers unexpectedly. These tests check the report, the time of the retry, and that one API's
 //! trouble affects no other API.
 
-use reconcile_kit::{ErrorClass, Outcome};
+use std::{sync::Arc, time::Duration};
+
+use reconcile_kit::{Context, run::leadership::Leadership};
 use routewright_tyk::client::TykErrorClass;
 use serde_json::json;
 
-use super::{
-    bench::*,
-    tyks::{Where, everywhere},
-};
+use super::{bench::*, everywhere::everywhere};
 use crate::stage::document;
 
 everywhere!(
@@ -33,22 +32,22 @@ async fn translation_failed_gives_the_error_and_one_write_says_it_however_often_
         "{said}"
     );
     // then it is tried again, ever less often, and written no second time
-    let mut waits = Vec::new();
-    for _ in 0..12 {
-        waits.push(bench.last.retry().unwrap());
+    assert!(
+        bench.count_failures("transient") >= 2.0,
+        "the first retry comes soon"
+    );
+    for _ in 0..3 {
         assert_eq!(bench.retry().await, NOTHING);
     }
-    assert!(
-        waits[0].as_millis() <= 2_300 && waits[11].as_secs() >= 250,
-        "{waits:?}"
-    );
+    let before = bench.count_failures("transient");
+    assert_eq!(bench.retry().await, NOTHING);
+    let retries = bench.count_failures("transient") - before;
+    assert!((1.0..=2.0).contains(&retries), "{retries} in six minutes");
     // when Tyk is back
     bench.tyk.breaks(None);
     assert_eq!(bench.retry().await, ["PATCH(merge) httproutes r -> 200", STATUS]);
-    assert_eq!(
-        (bench.accepted().as_str(), bench.last.clone()),
-        ("True/Accepted: 2 APIs", Outcome::Done)
-    );
+    assert_eq!(bench.accepted(), "True/Accepted: 2 APIs");
+    assert!(bench.has_no_retry().await);
 }
 
 #[tokio::test(start_paused = true)]
@@ -68,13 +67,7 @@ async fn trouble_of_one_api_is_said_of_its_gateway_and_the_others_stand() {
         bench.tyk.at(URL)[&id("/a")]["x-tyk-api-gateway"]["server"]["listenPath"]["value"],
         "/a"
     );
-    assert!(matches!(
-        bench.last,
-        Outcome::Failed {
-            class: ErrorClass::Foreign,
-            ..
-        }
-    ));
+    assert!(bench.count_failures("foreign") > 0.0);
     // when the other API is gone
     bench.tyk.remove(URL, "by-hand");
     bench.retry().await;
@@ -103,7 +96,7 @@ async fn an_id_that_is_taken_is_not_overwritten_and_its_owner_is_named() {
     assert_eq!(bench.tyk.at(URL)[&id("/a")]["info"]["title"], id("/a"));
 }
 
-async fn what_cannot_be_deleted_is_an_event_and_does_not_touch_status(place: Where) {
+async fn what_cannot_be_deleted_is_an_event_and_does_not_touch_status(place: Kind) {
     let mut bench = Bench::at_with(&place, [route(&["/a", "/b"])]).await;
     bench.tyk.breaks(Some(TykErrorClass::Failing));
     bench.edit(paths(&["/a"]));
@@ -123,7 +116,15 @@ async fn what_cannot_be_deleted_is_an_event_and_does_not_touch_status(place: Whe
 #[tokio::test(start_paused = true)]
 async fn a_fence_is_no_failure_of_the_route() {
     let mut bench = Bench::new().await;
-    bench.tyk.fence(true);
+    // given a process whose sync has seen the loss of the lease, and whose controllers have not
+    bench.stop().await;
+    let reach = bench.build_reach();
+    let fenced = Arc::new(move |context: &Context, drifted| {
+        let mut context = context.clone();
+        context.leadership = Leadership::fixed(false);
+        reach(&context, drifted)
+    });
+    bench.start_with(Leadership::fixed(true), fenced);
     bench.server.create(route(&["/a"]));
     assert_eq!(
         bench.settle().await,
@@ -131,8 +132,7 @@ async fn a_fence_is_no_failure_of_the_route() {
         "no status is written"
     );
     assert_eq!((bench.accepted().as_str(), bench.events().len()), ("-", 0));
-    bench.tyk.fence(false);
-    bench.restart();
+    bench.restart().await;
     bench.settle().await;
     assert_eq!(bench.accepted(), "True/Accepted: 1 API");
 }
@@ -142,7 +142,7 @@ async fn what_tyk_lost_and_got_back_is_an_event() {
     let mut bench = Bench::with([route(&["/a"])]).await;
     bench.tyk.lose(URL);
     // when the periodic check has come round
-    tokio::time::sleep(std::time::Duration::from_secs(3_700)).await;
+    tokio::time::sleep(Duration::from_secs(3_700)).await;
     bench.settle().await;
     let told = bench.event("DriftMended");
     assert_eq!(told.len(), 1, "{:?}", bench.events());
@@ -153,7 +153,7 @@ async fn what_tyk_lost_and_got_back_is_an_event() {
     assert_eq!(bench.tyk.ids(URL), ids(&["/a"]));
 }
 
-async fn a_certificate_goes_into_the_store_before_the_api_that_names_it_and_stays_there(place: Where) {
+async fn a_certificate_goes_into_the_store_before_the_api_that_names_it_and_stays_there(place: Kind) {
     let mut bench = Bench::at(&place).await;
     serve_https(&bench.server);
     bench.server.create(route(&["/a"]));
@@ -177,7 +177,7 @@ async fn a_certificate_goes_into_the_store_before_the_api_that_names_it_and_stay
     assert_eq!(bench.tyk.certificates(), 1);
 }
 
-async fn cert_upload_failed_is_an_event_and_the_api_is_written_all_the_same(place: Where) {
+async fn cert_upload_failed_is_an_event_and_the_api_is_written_all_the_same(place: Kind) {
     let mut bench = Bench::at(&place).await;
     serve_https(&bench.server);
     bench.tyk.refuse_certificates(true);
@@ -194,8 +194,13 @@ async fn cert_upload_failed_is_an_event_and_the_api_is_written_all_the_same(plac
     );
     // when Tyk takes it, then nothing is left to do
     bench.tyk.refuse_certificates(false);
+    if matches!(place, Kind::Tyk(_)) {
+        // The retry is five real minutes away.
+        bench.restart().await;
+    }
     bench.retry().await;
-    assert_eq!((bench.tyk.certificates(), bench.last.clone()), (1, Outcome::Done));
+    assert_eq!(bench.tyk.certificates(), 1);
+    assert!(bench.has_no_retry().await);
 }
 
 #[tokio::test(start_paused = true)]

@@ -19,7 +19,7 @@ use crate::{
     contexts::{Record, follow_context},
     controllers::report::report_failure,
     index::Index,
-    sync::{Contexts, Syncing},
+    sync::{Contexts, Fleets},
     verdict::Connection,
 };
 
@@ -29,7 +29,7 @@ pub(super) const TRANSACTION: &str = "latestTransaction";
 #[derive(Clone)]
 pub(in crate::controllers) struct AccessPlaces {
     pub index: Index,
-    pub sync: Arc<dyn Syncing>,
+    pub sync: Arc<Fleets>,
     pub contexts: Arc<dyn Contexts>,
     pub record: Arc<dyn Record>,
     /// The controllerName of this installation.

@@ -23,7 +23,7 @@ use crate::{
     controllers::report::report_without_status,
     index::{Answer, Index, cached::WatchedContext},
     objects::Key,
-    sync::Prober,
+    sync::Fleets,
     verdict::{Connection, ContextState, ContextVerdict},
 };
 
@@ -121,7 +121,7 @@ fn report_diagnosis(verdict: &ContextVerdict, done: &ContextDone) -> Report {
 
 /// Runs the probes that are due.
 pub(crate) struct ContextEffects {
-    pub prober: Arc<dyn Prober>,
+    pub sync: Arc<Fleets>,
     pub health: ConnectionHealth,
     pub schema: InstalledSchema,
     /// Enqueues the classes, whose condition follows from the probes.
@@ -134,7 +134,7 @@ impl ContextEffects {
         let now = Instant::now();
         if self.health.due_at(connection, now)? <= now {
             let probed = self.probe(connection).await;
-            let wait = |failures| self.prober.retry_wait(failures);
+            let wait = |failures| self.sync.retry_wait(failures);
             self.health.record_probe(connection, probed, Instant::now(), wait);
         }
         let now = Instant::now();
@@ -144,12 +144,12 @@ impl ContextEffects {
     async fn probe(&self, connection: &Connection) -> Probed {
         let client = match self.health.client(connection) {
             Some(client) => client,
-            None => match self.prober.build_client(connection).await {
+            None => match self.sync.build_client(connection).await {
                 Ok(client) => client,
                 Err(error) => return Probed::NotConnected(error),
             },
         };
-        let answer = self.prober.send_probe(&*client).await;
+        let answer = self.sync.send_probe(&*client).await;
         Probed::Asked(client, answer)
     }
 }

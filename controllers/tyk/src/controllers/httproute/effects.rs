@@ -40,7 +40,7 @@ use crate::{
     installation::markers,
     metrics::mark_span_failed,
     objects::Key,
-    sync::{Contexts, Done, Job, Syncing},
+    sync::{Contexts, Done, Fleets, Job},
     verdict::{Connection, PortDemand, partner::Partner},
 };
 
@@ -53,7 +53,7 @@ type Unreached = BTreeMap<usize, TykError>;
 /// Brings Tyk in line with the plan of a route.
 pub struct RouteEffects {
     finalizer: Cow<'static, str>,
-    sync: Arc<dyn Syncing>,
+    sync: Arc<Fleets>,
     contexts: ContextCache,
     index: Index,
     events: Arc<dyn EventSink>,
@@ -65,7 +65,7 @@ pub struct RouteEffects {
 impl RouteEffects {
     /// Creates the effects of the installation with this controllerName.
     pub fn new(
-        sync: Arc<dyn Syncing>,
+        sync: Arc<Fleets>,
         contexts: Arc<dyn Contexts>,
         record: Arc<dyn Record>,
         index: Index,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::sync_plan::{TykTask, WantedApi, translate_api};
 use crate::{
-    sync::{Done, PackedApi, Syncing, Trouble},
+    sync::{Done, Fleets, PackedApi, Trouble},
     translate::identity,
     verdict::{RouteVerdict, Spared, Standby},
 };
@@ -17,7 +17,7 @@ pub(super) struct DueStandbys {
     pub(super) is_unsure: bool,
 }
 
-pub(super) async fn find_due(sync: &dyn Syncing, standbys: &[Standby]) -> DueStandbys {
+pub(super) async fn find_due(sync: &Fleets, standbys: &[Standby]) -> DueStandbys {
     let mut due = DueStandbys::default();
     for standby in standbys {
         let id = identity(&standby.plan);

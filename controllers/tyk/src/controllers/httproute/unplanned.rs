@@ -13,7 +13,7 @@ use crate::{
     client::{TykError, TykErrorClass},
     index::Index,
     objects::Key,
-    sync::{PackedApi, Syncing},
+    sync::{Fleets, PackedApi},
     translate::close_copy,
     verdict::{Connection, Spared, UnplannedLeaf, UnplannedLeaves},
 };
@@ -48,7 +48,7 @@ fn may_pass(error: &TykError) -> bool {
 pub(super) struct RecordedTyks<'a> {
     pub(super) route: &'a Key,
     pub(super) recorded: &'a RecordedIds,
-    pub(super) sync: &'a dyn Syncing,
+    pub(super) sync: &'a Fleets,
     pub(super) contexts: &'a ContextCache,
     pub(super) index: &'a Index,
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::{super::world::*, objects::*, page::rows_of_page, start};
+use super::{super::world::*, objects::*, page::rows_of_page};
 use crate::support;
 
 #[tokio::test(start_paused = true)]
@@ -55,14 +55,12 @@ async fn given_this_service_then_these_addresses() {
         server.create(context(key, json!({"dataPlane": {"serviceRef": {"name": key}}})));
         server.create(on_plane(key, key));
     }
-    let mark = server.mark();
-    let operator = start(&server, &on());
-    support::quiet(&server, mark).await;
+    let mut story = Story::on(server.clone(), on()).await;
     for (key, _, addresses) in rows {
         let gateway = server.get("Gateway", "web", key).unwrap();
         assert_eq!(gateway["status"]["addresses"], addresses, "{key}: {gateway:#}");
     }
-    operator.shutdown().await;
+    story.stop().await;
 }
 
 /// Events that follow from the objects alone; the others of the page are shown where they happen.
@@ -192,9 +190,7 @@ async fn given_these_objects_then_this_event() {
     for object in rows.iter().flat_map(|(_, given, ..)| given) {
         server.create(object.clone());
     }
-    let mark = server.mark();
-    let operator = start(&server, &on());
-    support::quiet(&server, mark).await;
+    let mut story = Story::on(server.clone(), on()).await;
     let events = server.list("Event", "web");
     // None is empty, also not one about a condition without a message
     for event in &events {
@@ -229,5 +225,5 @@ async fn given_these_objects_then_this_event() {
         .map(|(reason, kind)| (reason.into(), kind.into()))
         .collect();
     assert_eq!(shown, page);
-    operator.shutdown().await;
+    story.stop().await;
 }

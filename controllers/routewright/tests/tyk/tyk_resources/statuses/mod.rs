@@ -4,18 +4,9 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use fake_apiserver::ApiServer;
-use reconcile_kit::{Context, metrics::Metrics, run::leadership::Leadership};
-use routewright::app::{App, Options, Overrides};
-use routewright_tyk::{
-    client::{TykError, TykErrorClass},
-    contexts::KubeContexts,
-    controllers::{self, Reach},
-    objects::Key,
-    sync::{Done, Job, Syncing, Trouble},
-    verdict::Connection,
-};
+use routewright::app::Options;
+use routewright_tyk::{client::http::Wire, controllers};
 use serde_json::{Value, json};
 
 use super::{contents::certificate, world::*};
@@ -116,43 +107,21 @@ const FINE: [&str; 3] = [
 ];
 const SERVED: [&str; 2] = ["Accepted True/Accepted", "ResolvedRefs True/ResolvedRefs"];
 
-/// A Tyk that takes everything but what this route wants.
-struct Choosy;
-
-#[async_trait]
-impl Syncing for Choosy {
-    async fn submit(&self, _: &Arc<Connection>, job: Job) -> Done {
-        let mut done = Done::default();
-        if job.owner.route.name == "r-refused-by-tyk" {
-            let why = || TykError::new(TykErrorClass::Refused, "POST /tyk/apis/oas: 400 what Tyk says");
-            done.troubled = job
-                .apis
-                .into_iter()
-                .map(|api| (api.id.to_string(), Trouble::Failed(why())))
-                .collect();
+/// Leads to a Tyk that refuses the document of one route.
+fn refuse_one_route(tyk: Wire) -> Wire {
+    Arc::new(move |request: reqwest::Request| {
+        let body = request
+            .body()
+            .and_then(reqwest::Body::as_bytes)
+            .unwrap_or_default();
+        if !String::from_utf8_lossy(body).contains("r-refused-by-tyk") {
+            return tyk(request);
         }
-        done
-    }
-    fn forget(&self, _: &Key) {}
-}
-
-fn start(server: &ApiServer, options: &Options) -> App {
-    let overrides = Overrides {
-        tyk: Some(Arc::new(|context: &Context, _| Reach {
-            sync: Arc::new(Choosy),
-            contexts: Arc::new(KubeContexts(context.client.clone())),
-        })),
-        ..Overrides::default()
-    };
-    let client = server.client_as(support::OPERATOR);
-    routewright::app::start(
-        client,
-        Leadership::always(),
-        Metrics::default(),
-        options,
-        overrides,
-    )
-    .unwrap()
+        let refusal = http::Response::builder()
+            .status(400)
+            .body(r#"{"status":"error","message":"what Tyk says"}"#);
+        Box::pin(std::future::ready(Ok(refusal.unwrap().into())))
+    })
 }
 
 /// Starts the operator on these objects and waits until it has said all; then the rows hold.
@@ -162,9 +131,10 @@ async fn hold(server: ApiServer, options: &Options, rows: &[Row]) {
     for object in rows.iter().flat_map(|row| &row.given) {
         server.create(object.clone());
     }
-    let mark = server.mark();
-    let operator = start(&server, options);
-    support::quiet(&server, mark).await;
+    let mut story = Story::new(server.clone(), options.clone()).await;
+    story.wire = refuse_one_route(story.tyk.wire());
+    story.start();
+    story.await_quiet().await;
     let mut wrong = Vec::new();
     for row in rows {
         let status = row.at.status(&server);
@@ -187,7 +157,7 @@ async fn hold(server: ApiServer, options: &Options, rows: &[Row]) {
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
-    operator.shutdown().await;
+    story.stop().await;
 }
 
 /// All rows of the world in which Gateway API on Tyk is on.
@@ -211,6 +181,7 @@ fn unknown_bundle_rows() -> Vec<Row> {
         &[
             "Accepted True/Accepted",
             "SupportedVersion False/UnsupportedVersion",
+            "Connected True/Connected",
         ],
         &[
             "gateways.gateway.networking.k8s.io: v1.99.0",

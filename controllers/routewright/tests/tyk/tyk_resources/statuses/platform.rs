@@ -24,7 +24,11 @@ pub(super) fn classes() -> Vec<Row> {
         row(
             [],
             At::Class("tyk"),
-            &["Accepted True/Accepted", "SupportedVersion True/SupportedVersion"],
+            &[
+                "Accepted True/Accepted",
+                "SupportedVersion True/SupportedVersion",
+                "Connected True/Connected",
+            ],
             &[],
         ),
         refused(

@@ -131,7 +131,11 @@ pub(super) fn routes() -> Vec<Row> {
                 route_to("r-no-map", "public"),
             ],
             "r-no-map",
-            accepted_false!("BaseDocumentUnresolved"),
+            &[
+                "Accepted False/BaseDocumentUnresolved",
+                "ResolvedRefs True/ResolvedRefs",
+                "routewright.dev/Authentication False/PathsClosed",
+            ],
             &[
                 "TykOasApiDefinition web/r-no-map",
                 "spec.tykOAS.configmapRef",
@@ -141,7 +145,11 @@ pub(super) fn routes() -> Vec<Row> {
         refused(
             attached("r-bad-map", "{}"),
             "r-bad-map",
-            accepted_false!("BaseDocumentInvalid"),
+            &[
+                "Accepted False/BaseDocumentInvalid",
+                "ResolvedRefs True/ResolvedRefs",
+                "routewright.dev/Authentication False/PathsClosed",
+            ],
             &[
                 "TykOasApiDefinition web/r-bad-map",
                 "ConfigMap web/r-bad-map, key oas.json",
@@ -170,7 +178,7 @@ pub(super) fn routes() -> Vec<Row> {
             accepted_false!("TranslationFailed"),
             &[
                 "host r-refused-by-tyk.example.com, path /r-refused-by-tyk",
-                "400 what Tyk says",
+                "answered 400: what Tyk says",
             ],
         ),
         refused(

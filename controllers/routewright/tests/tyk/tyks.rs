@@ -1,5 +1,5 @@
-//! The Tyks of a story, reached by the operator's own clients and sync. The Tyk that a story calls `http://tyk.tyk.svc:8080`
-//! starts on first use. No assertion about the product.
+//! The Tyks of a story, with their faults and their journal. The Tyk that a story calls `http://tyk.tyk.svc:8080` starts on
+//! first use. No assertion about the product.
 
 use std::{
     collections::BTreeMap,
@@ -10,27 +10,12 @@ use std::{
     time::{Duration, Instant},
 };
 
-use async_trait::async_trait;
-use kube::Client;
-use routewright_tyk::{
-    client::{
-        Bundle, TykClient, TykError, TykErrorClass,
-        dashboard::Dashboard,
-        gateway::GatewayClient,
-        http::{Access, Limits, MayWrite, Pools},
-    },
-    contexts::KubeConnector,
-    metrics::TykMeter,
-    objects::Key,
-    sync::{Connector, Contexts, Drifted, Fleets, Secrets, SyncSettings},
-    verdict::{CertificateUse, Connection, Mode},
-};
-use routewright_tyk_double::{Asked, Fault};
+use routewright_tyk::client::{TykErrorClass, http::Wire};
+use routewright_tyk_double::{Asked, Fault, Handle};
 use serde_json::Value;
 
-use super::tyks::Where;
 use crate::{
-    places::{CREDENTIAL, Kind, Place},
+    places::{Kind, Place},
     stage::deliver,
 };
 
@@ -58,7 +43,6 @@ struct Inner {
     /// The writes that are left before the process dies.
     death: Mutex<Option<(usize, Death)>>,
     is_dead: AtomicBool,
-    is_fenced: AtomicBool,
 }
 
 impl Inner {
@@ -76,7 +60,7 @@ impl Inner {
         place
     }
 
-    /// Carries a request to a stand-in without a socket, unless the process dies of it or is dead.
+    /// Carries a request to its Tyk, unless the process dies of it or is dead.
     async fn carry(self: Arc<Self>, request: reqwest::Request) -> reqwest::Result<reqwest::Response> {
         let mut death = None;
         if let Some((left, how)) = self
@@ -92,7 +76,7 @@ impl Inner {
         if self.is_dead.fetch_or(death.is_some(), Ordering::SeqCst) || death == Some(Death::Before) {
             return std::future::pending().await;
         }
-        let place = self.at(&request.url().origin().ascii_serialization()).unwrap();
+        let place = self.place(&request.url().origin().ascii_serialization()).await;
         let answer = deliver(place.handle(), request).await;
         if death.is_some() {
             return std::future::pending().await;
@@ -107,10 +91,10 @@ impl Inner {
 
 impl Tyks {
     /// Starts the Tyk behind this URL.
-    pub(crate) async fn start(place: &Where, url: &str) -> Self {
+    pub(crate) async fn start(kind: &Kind, url: &str) -> Self {
         let now = Instant::now();
         let inner = Inner {
-            kind: place.kind(),
+            kind: kind.clone(),
             places: tokio::sync::Mutex::default(),
             started: Mutex::default(),
             faults: Mutex::default(),
@@ -118,51 +102,23 @@ impl Tyks {
             reads_since: Mutex::new(now),
             death: Mutex::default(),
             is_dead: AtomicBool::new(false),
-            is_fenced: AtomicBool::new(false),
         };
         inner.place(url).await;
         Self(Arc::new(inner))
     }
 
-    /// The sync of a new process.
-    pub(crate) fn build_sync(&self, client: Client, drifted: Drifted) -> Fleets {
-        let real = matches!(self.0.kind, Kind::Tyk(_));
-        let defaults = SyncSettings::default();
-        let settings = SyncSettings {
-            // No look but those that a story asks for.
-            check_every: Duration::from_secs(3_600),
-            canary: Duration::from_secs(3_600),
-            backoff: (Duration::from_millis(50), Duration::from_millis(400)),
-            settle: match real {
-                true => defaults.settle,
-                false => vec![Duration::from_millis(20); 2],
-            },
-            hold: Duration::from_millis(300),
-            checks_per_second: 1_000,
-            ..SyncSettings::default()
-        };
-        let limits = Limits {
-            wait: Duration::from_millis(10),
-            operation: Duration::from_secs(10),
-            ..Limits::default()
-        };
+    pub(crate) fn kind(&self) -> &Kind {
+        &self.0.kind
+    }
+
+    /// Takes the place of the network.
+    pub(crate) fn wire(&self) -> Wire {
         let inner = Arc::clone(&self.0);
-        let may_write: MayWrite = Arc::new(move || !inner.is_fenced.load(Ordering::SeqCst));
-        let mut pools = Pools::new(None, limits).unwrap();
-        if matches!(self.0.kind, Kind::Unbound) {
-            let inner = Arc::clone(&self.0);
-            pools = pools.through(Arc::new(move |request| {
-                Box::pin(Arc::clone(&inner).carry(request))
-            }));
-        }
-        let pools = Arc::new(pools);
-        let connector = Connecting {
-            inner: Arc::clone(&self.0),
-            pools: Arc::clone(&pools),
-            secrets: KubeConnector::new(client, pools, Arc::clone(&may_write), TykMeter::default()),
-            may_write: Arc::clone(&may_write),
-        };
-        Fleets::new(Arc::new(connector), drifted, may_write, settings)
+        Arc::new(move |request| Box::pin(Arc::clone(&inner).carry(request)))
+    }
+
+    pub(crate) fn handle(&self, url: &str) -> Handle {
+        self.0.at(url).unwrap().handle()
     }
 
     /// Another name of a Tyk that is there.
@@ -227,11 +183,7 @@ impl Tyks {
         self.0.at(url).unwrap().handle().freeze();
     }
 
-    pub(crate) fn fence(&self, is_fenced: bool) {
-        self.0.is_fenced.store(is_fenced, Ordering::SeqCst);
-    }
-
-    /// The process dies at its n-th write from now. Only without sockets.
+    /// The process dies at its n-th write from now.
     pub(crate) fn die_at(&self, write: usize, how: Death) {
         *self.0.death.lock().unwrap() = Some((write, how));
     }
@@ -317,55 +269,5 @@ impl Tyks {
             .iter()
             .filter(|asked| asked.method == "GET" && asked.path.contains("/apis"));
         reads.count()
-    }
-}
-
-/// Leads what a story calls a Tyk to the one that was started for it.
-struct Connecting {
-    inner: Arc<Inner>,
-    pools: Arc<Pools>,
-    secrets: KubeConnector,
-    may_write: MayWrite,
-}
-
-#[async_trait]
-impl Connector for Connecting {
-    async fn connect(&self, connection: &Connection) -> Result<Arc<dyn TykClient>, TykError> {
-        let place = self.inner.place(&connection.url).await;
-        let access = Access {
-            url: match self.inner.kind {
-                Kind::Unbound => connection.url.clone(),
-                _ => place.handle().url(),
-            },
-            org: connection.org.clone(),
-            credential: CREDENTIAL.to_owned(),
-            insecure: false,
-        };
-        let (may_write, meter) = (Arc::clone(&self.may_write), TykMeter::default());
-        Ok(match connection.mode {
-            Mode::OpenSource => Arc::new(GatewayClient::new(&self.pools, &access, may_write, meter)?),
-            Mode::Dashboard => Arc::new(Dashboard::new(&self.pools, &access, may_write, meter)?),
-        })
-    }
-
-    async fn bundle(&self, used: &CertificateUse) -> Result<Bundle, TykError> {
-        self.secrets.bundle(used).await
-    }
-}
-
-/// Where contexts lead, as far as a test says.
-#[derive(Clone, Default)]
-pub(crate) struct Ways(pub(crate) Arc<Mutex<BTreeMap<Key, Arc<Connection>>>>);
-
-#[async_trait]
-impl Contexts for Ways {
-    async fn connection(&self, context: &Key, _: Secrets) -> Result<Arc<Connection>, TykError> {
-        let missing = || {
-            TykError::new(
-                TykErrorClass::NoConnection,
-                format!("OperatorContext {context} does not exist"),
-            )
-        };
-        self.0.lock().unwrap().get(context).cloned().ok_or_else(missing)
     }
 }

@@ -338,7 +338,6 @@ impl RouteEffects {
         let mut due = standbys::find_due(&*self.sync, &plan.verdict.standbys).await;
         if let Some(leaves) = &plan.verdict.unplanned {
             let tyks = RecordedTyks {
-                route: &plan.owner.route,
                 recorded: &self.recall_ids(plan).await,
                 sync: &*self.sync,
                 contexts: &self.contexts,

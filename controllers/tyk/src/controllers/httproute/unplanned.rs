@@ -12,7 +12,6 @@ use crate::{
     annotation::{RecordedIds, TykPlace},
     client::{TykError, TykErrorClass},
     index::Index,
-    objects::Key,
     sync::{Fleets, PackedApi},
     translate::close_copy,
     verdict::{Connection, Spared, UnplannedLeaf, UnplannedLeaves},
@@ -46,7 +45,6 @@ fn may_pass(error: &TykError) -> bool {
 
 /// The ways to the Tyks of one route.
 pub(super) struct RecordedTyks<'a> {
-    pub(super) route: &'a Key,
     pub(super) recorded: &'a RecordedIds,
     pub(super) sync: &'a Fleets,
     pub(super) contexts: &'a ContextCache,
@@ -57,8 +55,7 @@ impl RecordedTyks<'_> {
     /// Falls back on the connection that this process used last, whose client outlasts the context.
     async fn connect(&self, place: &TykPlace) -> Result<Option<Arc<Connection>>, TykError> {
         let leads_there = |connection: &Arc<Connection>| connection.digest() == place.tyk;
-        let known = self.sync.known_ids(self.route).into_iter();
-        let last = known.map(|(connection, _)| connection).find(leads_there);
+        let last = self.sync.recall_connection(&place.tyk);
         match self.contexts.resolve_context(&place.context, self.index).await {
             Ok(present) => Ok(Some(present).filter(leads_there).or(last)),
             Err(error) => last.map(Some).ok_or(error),

@@ -1,5 +1,4 @@
-//! The rights of an installation's service account, as the page of rights says (its table is written from the chart).
-//! The page is read here a second time, so that a request without a right and a right that the page forgets both show.
+//! The rights of an installation's service account, as `rights.md` lists them. A test writes that page from the chart.
 //! Knows nothing of who asks.
 
 use std::sync::LazyLock;
@@ -8,7 +7,7 @@ use http::Method;
 
 use crate::{net::Asked, world::Flags};
 
-const PAGE: &str = include_str!("../../../docs/src/reference/rbac.md");
+const PAGE: &str = include_str!("../rights.md");
 /// The release's name on the page.
 const RELEASE: &str = "routewright-";
 

@@ -402,6 +402,12 @@ fn the_page_of_rights_is_the_superset_of_the_chart() {
     }
     assert!(base_narrow.iter().all(|right| narrow.contains(right)));
     same("docs/src/reference/rbac.md", "rights", &render_rights(&table));
+    let mut text = "| when | group | resource | verbs | where |\n|---|---|---|---|---|\n".to_owned();
+    for ((when, group, resource, place), verbs) in &table {
+        let verbs = Vec::from_iter(verbs.iter().map(String::as_str)).join(", ");
+        text += &format!("| {when} | {group} | {resource} | {verbs} | {place} |\n");
+    }
+    same("e2e/sim/rights.md", "rights", &text);
     // And the whole of it as rules
     let objects = render(&[on.as_slice(), &[HOOKS, MANAGED]].concat()).unwrap();
     let mut yaml = "```yaml\n".to_owned();

@@ -1,4 +1,4 @@
-//! Decides what SecurityPolicies and TykSessions ask of Tyk. Pure; `controllers::access` carries it out.
+//! Decides about authentication, policies and keys. Pure; `controllers::access` and `controllers::httproute` carry it out.
 //!
 //! A policy names routes. `policy` turns them into the ids of their APIs, and builds a document that sync gives every Pod like
 //! an API. A key lives in Redis, so `session` only describes it. `authentication` tells key routes from JWT routes, and
@@ -7,6 +7,9 @@
 //!
 //! `filter` turns an AuthenticationFilter into a document and a policy, and `demands` words what each rule of a route asks for.
 //! `standby` decides which APIs must not stay open while their route cannot be written.
+//!
+//! `schemes` reads the security schemes of a document as Tyk does, and `slips` finds the mistakes in them. `jwt` tells a route
+//! that Tyk does not treat its valid tokens as intended.
 
 pub mod admission;
 pub mod authentication;

@@ -1,4 +1,7 @@
 //! Reads OperatorContexts from the API server, for clients and for annotations. The model resolves them from its cache.
+//!
+//! `connector` turns a connection into a client, and `endpoints` follows the Pods behind it. `reader` resolves a context that
+//! an annotation names, if `record` or `generated` allows that.
 
 mod connector;
 mod endpoints;

@@ -1,4 +1,14 @@
-//! The controllers of Gateway API on Tyk, and their registration. They carry out the verdicts of `model`.
+//! The controllers of Gateway API on Tyk. They carry out the verdicts of `model`, and `wiring` registers them.
+//!
+//! | files | job |
+//! |---|---|
+//! | `gatewayclass`, `gateway`, `listenerset`, `backend_tls`, `definition`, `authentication_filter` | write the status of one kind each |
+//! | `httproute`, `ports`, `access` | write the APIs of routes, the APIs of Gateways, and policies and keys to Tyk |
+//! | `connectivity` | probes the connection of each OperatorContext |
+//! | `managed` | runs a Tyk for a Gateway |
+//! | `report`, `handshakes`, `last_served`, `replicas`, `start` | build the reports, and add what the model cannot know |
+//! | `status_gauges`, `certificate_gauge` | turn statuses and certificates into metrics |
+//! | `tyk_access`, `route_queues`, `handover` | connect the controllers to `sync`, to their queues and to the next leader |
 
 pub mod access;
 mod authentication_filter;

@@ -1,11 +1,17 @@
 //! Translates a plan to a Tyk OAS document: canonical JSON, equal meaning, equal bytes. Decides nothing about routes.
 //!
-//! `assemble` builds an `api` from its `upstream` and `middleware` (with `rewrite` and `token_free` for paths), on top of an
-//! attached definition's document. `base` and `spelling` check that document, and `attach` finds its conflicts with the route.
-//! With extensions, `role` adapts the result, helped by `entrance`, `selector`, `ways`, `triggers`, `cors`, `redirect`,
-//! `mirror`, `session` and `grpc`.
-//! `observe` adds what access logs, metrics and traces need.
-//! `needs` tells the model what a definition rules out. `port` builds the APIs of a Gateway itself. `stamp` adds the owner.
+//! Start at `assemble`, which writes the fields of every API on top of an attached definition's document.
+//!
+//! | files | job |
+//! |---|---|
+//! | `upstream`, `middleware`, `rewrite`, `token_free` | write the targets, methods and paths for `assemble` |
+//! | `role` | adapts the document with extensions, by `entrance`, `selector`, `ways`, `triggers`, `cors`, `redirect`, `mirror`, `session` and `grpc` |
+//! | `edit`, `script` | make the edits that several roles share |
+//! | `observe`, `stamp` | add what logs, metrics and traces need, and the owner |
+//! | `base`, `spelling`, `attach`, `needs` | check a definition's document, find its conflicts with the route, and tell the model what it rules out |
+//! | `certain` | tells the model which plans need no trial translation, and so must know each cause of a [`Refusal`] |
+//! | `port`, `closed_copy` | build the APIs of a Gateway itself, and the copy of an API that answers 500 |
+//! | `api` | holds the types of the result |
 
 mod api;
 mod assemble;

@@ -1,6 +1,9 @@
 //! The verdicts of the model, and the plans that it hands to translation.
 //!
 //! Plain data, comparable, without clients and times. Controllers write it, `routewright translate` prints it.
+//!
+//! [`ApiPlan`] holds all inputs of one document. `model::plain::apis` fills it without extensions, and `model::ranked::matches`
+//! and `model::ranked::leaves` with them. `ranked` has the fields that exist only with extensions.
 
 mod changes;
 pub mod partner;

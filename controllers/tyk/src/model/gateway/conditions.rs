@@ -1,4 +1,5 @@
-//! Gateway: contexts, data plane, addresses, the conditions that sum up its listeners.
+//! Decides the status of a Gateway from its contexts, data plane, addresses and listeners. A listener's own conditions belong
+//! to `listener`.
 
 use std::sync::Arc;
 

@@ -1,4 +1,8 @@
-//! Listeners of one Gateway or ListenerSet: protocol, port, conflicts, kinds, certificates. Routes come later.
+//! Decides the conditions of each listener of one Gateway or ListenerSet. Routes play no part here.
+//!
+//! A check returns a `Fault`, which is a reason with its message, and `judge` picks the fault that each condition shows. The
+//! reasons for protocols and conflicts come from `listener_conflicts`, and those for certificates from `listener_certificates`
+//! and `client_certificates`.
 
 use reconcile_kit::Condition;
 

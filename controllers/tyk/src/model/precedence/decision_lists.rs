@@ -2,6 +2,8 @@
 //!
 //! Tyk gives a request to one API only and never falls through. So a selector must list every match that could serve its
 //! requests: those of its own place, and then those of lower precedence. Builds no plans.
+//!
+//! The matches of one place are sorted by the `specificity` that `ranked::rule_match` gives them, and then by their [`Claimant`].
 
 use std::{
     collections::{BTreeMap, BTreeSet},

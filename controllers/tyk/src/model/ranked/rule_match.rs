@@ -1,4 +1,5 @@
-//! One match of a route with the actions of its rule: its keys, and its branches in a decision list. Used with extensions only.
+//! One match of a route with the actions of its rule: its keys, its rank among the matches of a path (`Choice::specificity`),
+//! and its branches in a decision list. Used with extensions only.
 
 use std::{fmt::Write as _, sync::Arc};
 

@@ -99,7 +99,7 @@ impl Controller for GatewayController {
         if let Some(connection) = connection.as_ref().filter(|_| gateway.demands_certificates) {
             await_closed_ports(&mut report, object, &self.0, connection);
         }
-        report_replicas(&mut report, object, &*self.1, connection.as_slice());
+        report_replicas(&mut report, object, &self.1, connection.as_slice());
         if matches!(gateway.demand, PlaneDemand::Deploy(_)) {
             await_start(&mut report, object.conditions(), Timestamp::now());
         }

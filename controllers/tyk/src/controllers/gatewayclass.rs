@@ -80,7 +80,7 @@ impl Controller for ClassController {
             reconcile_kit::Object::conditions(object),
             jiff::Timestamp::now(),
         );
-        report_replicas(&mut report, object, &*self.sync, &connections);
+        report_replicas(&mut report, object, &self.sync, &connections);
         report
     }
 }

@@ -317,7 +317,7 @@ impl RouteEffects {
     /// Replaces the open APIs whose protected documents Tyk has refused.
     async fn close_refused(&self, plan: &RoutePlan, task: &TykTask, done: &Done, result: &mut SyncResult) {
         let refused = standbys::list_refused(&plan.verdict, task, done);
-        let mut due = standbys::find_due(&*self.sync, &refused).await;
+        let mut due = standbys::find_due(&self.sync, &refused).await;
         if !due.apis.is_empty() {
             let job = Job {
                 apis: due.list_documents(),
@@ -335,11 +335,11 @@ impl RouteEffects {
         if plan.verdict.standbys.is_empty() && plan.verdict.unplanned.is_none() {
             return None;
         }
-        let mut due = standbys::find_due(&*self.sync, &plan.verdict.standbys).await;
+        let mut due = standbys::find_due(&self.sync, &plan.verdict.standbys).await;
         if let Some(leaves) = &plan.verdict.unplanned {
             let tyks = RecordedTyks {
                 recorded: &self.recall_ids(plan).await,
-                sync: &*self.sync,
+                sync: &self.sync,
                 contexts: &self.contexts,
                 index: &self.index,
             };

@@ -231,6 +231,8 @@ impl Fleet {
             entry.orphan = None;
             if !is_busy {
                 entry.let_go();
+                // The route no longer asks about its trouble. Calling it for that would repeat a failing deletion without a pause.
+                state.reported.remove(route);
             }
             kept.for_each(|(_, id)| entry.set(id.as_str().into(), Want::Keep));
             state.store(entry);

@@ -48,7 +48,8 @@ async fn if_tyk_is_unreachable_the_finalizer_stays_it_is_an_event_and_it_is_trie
     assert!(bench.route().unwrap()["metadata"]["deletionTimestamp"].is_string());
     let failures = bench.count_failures("transient");
     assert_eq!(bench.observe(Duration::from_secs(20)).await, NOTHING);
-    assert!(bench.count_failures("transient") > failures);
+    let tries = bench.count_failures("transient") - failures;
+    assert!((1.0..=6.0).contains(&tries), "{tries} tries in 20 s");
     assert_eq!(bench.event("DeletionFailed").len(), 1, "{:?}", bench.events());
     // when Tyk answers again, then it goes
     bench.tyk.breaks(None);

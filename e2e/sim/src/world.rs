@@ -345,6 +345,8 @@ impl World {
         let one = &mut self.installations[installation].replicas[replica];
         one.restart_at = None;
         one.boots += 1;
+        // No history has enough routes for a burst, so some operators take any two writes for one.
+        let cuts_bursts = self.seed % 4 == 3;
         let seed = self
             .seed
             .wrapping_mul(1_000_003)
@@ -411,10 +413,13 @@ impl World {
                     let pools = Pools::new(None, Limits::default()).expect("no bundle, no error");
                     let pools = Arc::new(pools.through(wire.clone()));
                     let meter = TykMeter::new(&context.metrics);
-                    let settings = SyncSettings {
+                    let mut settings = SyncSettings {
                         meter,
                         ..SyncSettings::default()
                     };
+                    if cuts_bursts {
+                        settings.batch_writes = 1..=1;
+                    }
                     controllers::build_leader_reach(context, DOMAIN, pools, drifted, settings)
                 })),
             };

@@ -37,6 +37,8 @@ pub(super) struct Write {
     pub(super) exists: bool,
     /// The write turns a public API into an internal one.
     pub(super) hides: bool,
+    /// The targets of a forwarder that the write turns into a leaf with another listen path. They take the rest of its requests.
+    pub(super) released: Box<[Arc<str>]>,
     /// The gateway has loaded this version, so the write only replaces a file and needs no reload.
     pub(super) repeats: bool,
 }
@@ -168,6 +170,7 @@ impl Comparison<'_> {
             lacking: false,
             exists: false,
             hides: false,
+            released: Box::default(),
             repeats: false,
         };
         let hash = write.wanted.hash;

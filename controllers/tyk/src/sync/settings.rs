@@ -1,6 +1,6 @@
 //! The timings and limits of sync.
 
-use std::{sync::Arc, time::Duration};
+use std::{ops::RangeInclusive, sync::Arc, time::Duration};
 
 use reconcile_kit::backoff::{Jitter, doubled};
 use tokio::time::Instant;
@@ -15,6 +15,10 @@ pub struct SyncSettings {
     /// The longest wait of the first change of a batch. A gateway reloads once a second, so a change that misses the batch waits
     /// for the next reload.
     pub crowd: Duration,
+    /// The time for the writes of a batch on a member with traffic, unless its reloads are slow.
+    pub batch_time: Duration,
+    /// The least and the most writes at which such a batch leaves the other routes to the next one.
+    pub batch_writes: RangeInclusive<usize>,
     /// A reload whose call fails after the first duration still runs, as long as Tyk answers reads. The member gives up
     /// after the second.
     pub slow_reload: (Duration, Duration),
@@ -61,6 +65,8 @@ impl Default for SyncSettings {
         Self {
             gather: Duration::from_millis(20),
             crowd: Duration::from_millis(300),
+            batch_time: Duration::from_secs(1),
+            batch_writes: 32..=usize::MAX,
             slow_reload: (Duration::from_secs(5), Duration::from_secs(600)),
             hold: Duration::from_secs(3),
             succession: Duration::from_secs(30),

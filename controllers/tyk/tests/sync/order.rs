@@ -83,6 +83,29 @@ async fn an_internal_api_keeps_its_entrance_until_it_is_public() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_forwarder_keeps_its_whole_path_until_its_leaf_is_public() {
+    for mode in BOTH {
+        let stage = Stage::new(mode).await;
+        let leaf = chain(3).pop().unwrap();
+        stage
+            .clean(job("a", vec![name_versions(api(1, "/a"), &[3]), leaf]))
+            .await;
+        let narrow = || job("a", vec![api(1, "/a/b"), api(3, "/a/")]);
+        for method in ["POST", "PUT"] {
+            stage
+                .tyk()
+                .inject(Fault::on(method, "/").always().status(400, "no"));
+        }
+        take_changes(&stage);
+        assert_eq!(stage.submit(narrow()).await.troubled.len(), 2);
+        assert_eq!(take_changes(&stage), ["write 3"], "{mode:?}");
+        stage.tyk().clear_faults();
+        stage.again().clean(narrow()).await;
+        assert_eq!(take_changes(&stage), ["write 3", "write 1"], "{mode:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_document_is_there_for_as_long_as_another_names_it() {
     for mode in BOTH {
         let stage = Stage::new(mode).await;

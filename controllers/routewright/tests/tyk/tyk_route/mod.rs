@@ -2,6 +2,7 @@
 //! something fails in between. Told by the whole operator on the in-process API server.
 
 mod bench;
+mod bursts;
 mod claims;
 mod coexistence;
 mod crash;

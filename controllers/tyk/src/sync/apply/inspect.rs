@@ -38,6 +38,9 @@ impl Batch<'_> {
                     self.shared.observed().record_alias(&document);
                     write.repeats &= document.mark == Some(write.wanted.hash);
                     write.hides = write.api.is_internal && !document.is_internal;
+                    if write.api.place.targets.is_empty() && *write.api.path != *document.path {
+                        write.released = document.place.targets.clone();
+                    }
                     if let Some(api) = self.find_stand_in(&write, &document) {
                         left.extend(self.write_stand_in(write, api, &document));
                         continue;

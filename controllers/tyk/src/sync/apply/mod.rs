@@ -4,7 +4,7 @@
 //!
 //! `run` holds that order, and each step has its file. This file holds the data that the steps share.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use tokio::time::Instant;
 use tracing::info;
@@ -75,6 +75,10 @@ struct Batch<'a> {
     /// The last write since the last reload that changes the mark which Tyk shows.
     witness: Option<Witness>,
     changes: usize,
+    /// The changes that are writes.
+    writes: u32,
+    /// The time of each reload.
+    reloads: Vec<Duration>,
     /// Writes whose documents came back without a part of what was sent. `None` during their second try.
     altered: Option<Vec<Write>>,
     /// The readiness marker, which waits for all other writes.
@@ -185,7 +189,9 @@ impl Batch<'_> {
             return Ok(());
         }
         self.check_guard().await?;
+        let began = Instant::now();
         self.session.reload(self.witness.take().as_ref()).await?;
+        self.reloads.push(began.elapsed());
         self.shared.observed().loading.record_reload();
         (self.wrote, self.loaded, self.is_dirty) = (false, true, false);
         Ok(())

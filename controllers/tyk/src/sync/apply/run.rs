@@ -1,6 +1,6 @@
 //! Runs a batch: performs the steps in their order, and catches a panic.
 
-use std::{collections::BTreeSet, panic::AssertUnwindSafe, sync::Arc};
+use std::{collections::BTreeSet, panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
 use futures::FutureExt as _;
 use tokio::time::Instant;
@@ -28,6 +28,12 @@ pub(in crate::sync) struct BatchOutcome {
     pub(in crate::sync) link: Result<Arc<dyn TykClient>, TykError>,
     /// The steps of the probes that are still to do.
     pub(in crate::sync) readiness: Readiness,
+    /// The writes that Tyk accepted.
+    pub(in crate::sync) writes: u32,
+    /// The time of the batch without its reloads.
+    pub(in crate::sync) working: Duration,
+    /// The time of its last reload.
+    pub(in crate::sync) reload: Duration,
 }
 
 /// The changes that Tyk has accepted, and that wait for the reload.
@@ -48,6 +54,7 @@ pub(in crate::sync) async fn run_batch(
     entries: &[Arc<Entry>],
     readiness: Readiness,
 ) -> BatchOutcome {
+    let began = Instant::now();
     let session = Session::new(&shared.seams, connection, client);
     let is_dirty = connection.mode == Mode::OpenSource && !shared.observed().loading.is_reloaded();
     let mut batch = Batch {
@@ -63,6 +70,8 @@ pub(in crate::sync) async fn run_batch(
         is_dirty,
         witness: None,
         changes: 0,
+        writes: 0,
+        reloads: Vec::new(),
         altered: Some(Vec::new()),
         marker: None,
     };
@@ -80,6 +89,9 @@ pub(in crate::sync) async fn run_batch(
         done: batch.done,
         link: session.broken().map_or_else(|| Ok(session.api()), Err),
         readiness: batch.readiness,
+        writes: batch.writes,
+        working: began.elapsed().saturating_sub(batch.reloads.iter().sum()),
+        reload: batch.reloads.last().copied().unwrap_or_default(),
     }
 }
 
@@ -141,7 +153,9 @@ impl Batch<'_> {
         self.send_removals(before, accepted).await;
         let mut going = accepted.going.clone();
         going.extend(inherited.iter().map(|(removal, _)| Arc::clone(&removal.id)));
-        let (hiding, writes) = writes.into_iter().partition(|write| write.hides);
+        let (hiding, writes) = writes
+            .into_iter()
+            .partition(|write| write.hides || !write.released.is_empty());
         for layer in order::layer_writes(writes) {
             let written = self.write_documents(layer, &going).await;
             accepted.writes.extend(written);

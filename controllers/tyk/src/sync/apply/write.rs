@@ -79,6 +79,7 @@ impl Batch<'_> {
                 Ok(()) if write.repeats => written.push(write),
                 Ok(()) => {
                     self.changes += 1;
+                    self.writes += 1;
                     self.wrote = true;
                     self.shared.observed().loading.record_write();
                     // A repair writes the mark that Tyk shows already, and so does the second write of an altered document.
@@ -99,8 +100,8 @@ impl Batch<'_> {
         written
     }
 
-    /// Makes public APIs internal, once Tyk has accepted the APIs that take their place. Without those, their requests would
-    /// fall through to a shorter path, perhaps one without authentication.
+    /// Makes public APIs internal or narrower, once Tyk has accepted the APIs that take their place. Without those, their requests
+    /// would fall through to a shorter path, perhaps one without authentication.
     pub(super) async fn hide_documents(
         &mut self,
         writes: Vec<Write>,
@@ -118,7 +119,7 @@ impl Batch<'_> {
                 let is_step = |next: &Arc<PackedApi>| {
                     api.place.has_target(&next.id) && next.place.has_target(&write.id)
                 };
-                api.place.has_target(&write.id) || apis().any(is_step)
+                write.released.contains(&api.id) || api.place.has_target(&write.id) || apis().any(is_step)
             };
             let failure = apis()
                 .filter(leads_here)

@@ -21,6 +21,7 @@ use super::{
 };
 use crate::{client::TykErrorClass, metrics::Share, verdict::Connection};
 
+mod burst;
 mod checker;
 mod drift;
 mod holds;
@@ -195,6 +196,10 @@ impl Convergence {
             mut outcome,
         } = finished;
         let (now, settings) = (Instant::now(), self.member.shared.settings());
+        if let Some(per_write) = outcome.working.checked_div(outcome.writes) {
+            let reload = outcome.reload;
+            self.pacing.speed = burst::Speed { per_write, reload };
+        }
         let mut repaired = Vec::new();
         let mut progress = self.member.progress();
         let of_markers = outcome.done.split_off(entries.len().min(outcome.done.len()));

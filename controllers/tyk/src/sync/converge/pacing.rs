@@ -1,11 +1,15 @@
 //! Decides when the next batch starts, and which routes it takes. The changes that arrive during a batch share the next
-//! reload, so a burst needs no pause: the slower Tyk reloads, the larger the batches become.
+//! reload, so a burst needs no pause: the slower Tyk reloads, the larger the batches become. `burst` bounds their time.
 
 use std::{collections::BTreeSet, sync::Arc};
 
 use tokio::time::Instant;
 
-use super::{holds::Holds, partners};
+use super::{
+    burst::{self, Speed},
+    holds::Holds,
+    partners,
+};
 use crate::objects::Key;
 use crate::sync::{
     desired::{Desired, Entry},
@@ -33,6 +37,7 @@ struct Candidate<'a> {
 pub(super) struct Pacing {
     /// The last batch had documents about which calls fail.
     was_failing: bool,
+    pub(super) speed: Speed,
 }
 
 /// Drops the routes that wait, and their partners.
@@ -96,6 +101,11 @@ impl Pacing {
         } else if !gets_no_traffic {
             wake_at = next_limit;
             self.drop_waiting(member, &mut candidates, now);
+            let entries: Vec<&Entry> = candidates.iter().map(|one| &**one.entry).collect();
+            let limit = self.speed.count_writes(settings);
+            if let Some(taken) = burst::cut(&entries, &member.shared.observed(), limit, now) {
+                candidates.retain(|one| taken.contains(one.entry.route()));
+            }
         }
         let link = candidates.first().map(|first| first.link.clone());
         let on_link = candidates.iter().filter(|one| {

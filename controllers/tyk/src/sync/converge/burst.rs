@@ -1,0 +1,127 @@
+//! Cuts a burst into batches, so that its first routes and the changes of other namespaces do not wait for all of its writes.
+//! Pure.
+
+use std::{
+    collections::{BTreeSet, HashMap},
+    time::Duration,
+};
+
+use tokio::time::Instant;
+
+use super::{holds::Holds, partners};
+use crate::{
+    model::intersect_hosts,
+    objects::{Key, KeyKind},
+    sync::{
+        SyncSettings,
+        desired::{Entry, Want},
+        diff::{Purpose, diff},
+        observed::Observed,
+    },
+    verdict::ApiPlan,
+};
+
+/// How fast a member was in its last batch with writes.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Speed {
+    pub(super) per_write: Duration,
+    pub(super) reload: Duration,
+}
+
+impl Speed {
+    /// Counts the writes that fit into one batch. They may take twice as long as a reload, so that slow reloads stay rare.
+    pub(super) fn count_writes(self, settings: &SyncSettings) -> usize {
+        let time = settings.batch_time.max(2 * self.reload);
+        let count = time.as_nanos().checked_div(self.per_write.as_nanos());
+        let count = count.and_then(|count| usize::try_from(count).ok());
+        let limits = &settings.batch_writes;
+        count.unwrap_or(usize::MAX).clamp(*limits.start(), *limits.end())
+    }
+}
+
+/// Returns the routes of a batch with about `limit` writes, or `None` if it takes all `entries`. Those are sorted by age.
+pub(super) fn cut(
+    entries: &[&Entry],
+    observed: &Observed,
+    limit: usize,
+    now: Instant,
+) -> Option<BTreeSet<Key>> {
+    let mut taken = take_turns(entries, limit, |entry| {
+        diff(entry, observed, Purpose::Answer, now).writes.len()
+    });
+    if taken.len() == entries.len() || entries.iter().any(|entry| has_unknown_places(entry)) {
+        return None;
+    }
+    let mut count = 0;
+    while std::mem::replace(&mut count, taken.len()) < taken.len() {
+        taken = partners::spread_wait(add_narrower(taken, entries), entries);
+    }
+    let batch = entries.iter().filter(|entry| taken.contains(entry.route()));
+    let batch: Vec<&Entry> = batch.copied().collect();
+    let (alone, together) = (
+        Holds::new(observed, batch.clone()),
+        Holds::new(observed, entries.to_vec()),
+    );
+    let needs_rest = batch
+        .iter()
+        .any(|entry| alone.is_held(entry) && !together.is_held(entry));
+    (!needs_rest).then_some(taken)
+}
+
+/// Takes entries until they have `limit` writes. Namespaces take turns, and so do the routes and the policies of each.
+fn take_turns(entries: &[&Entry], limit: usize, count_writes: impl Fn(&Entry) -> usize) -> BTreeSet<Key> {
+    let mut queued: HashMap<(&str, bool), usize> = HashMap::new();
+    let mut turns = Vec::new();
+    for &entry in entries {
+        let route = entry.route();
+        let queue = (route.namespace.as_str(), route.kind == KeyKind::PolicyOwner);
+        let ahead = queued.entry(queue).or_default();
+        if *ahead < limit {
+            let writes = count_writes(entry);
+            turns.push((*ahead, writes, route));
+            *ahead += writes;
+        }
+    }
+    turns.sort_by_key(|(ahead, ..)| *ahead);
+    let mut total = 0;
+    let taken = turns.into_iter().take_while(|(_, writes, _)| {
+        let before = total;
+        total += writes;
+        before < limit
+    });
+    taken.map(|(.., route)| route.clone()).collect()
+}
+
+fn list_plans(entry: &Entry) -> &[ApiPlan] {
+    let verdict = entry.present().find_map(|api| api.verdict());
+    verdict.map_or(&[], |verdict| &verdict.apis)
+}
+
+/// Whether a route may get a document whose host and path no plan shows, such as the copy of a kept API.
+fn has_unknown_places(entry: &Entry) -> bool {
+    let is_route = matches!(entry.route().kind, KeyKind::Plain | KeyKind::GrpcRoute);
+    let lacks_plans = entry.present().next().is_some() && list_plans(entry).is_empty();
+    is_route && (lacks_plans || entry.has(&Want::Keep))
+}
+
+/// Whether `wide` gets requests of `narrow` while that API is missing.
+fn covers(wide: &ApiPlan, narrow: &ApiPlan) -> bool {
+    match (wide.host.as_deref(), narrow.host.as_deref()) {
+        (own, other) if own == other => narrow.path.starts_with(&wide.path),
+        (Some(own), Some(other)) => intersect_hosts(own, other) == Some(other),
+        (own, _) => own.is_none(),
+    }
+}
+
+/// Adds the routes whose requests a taken route would get in the meantime. An open `/` must not come before a protected `/admin`.
+fn add_narrower(mut taken: BTreeSet<Key>, entries: &[&Entry]) -> BTreeSet<Key> {
+    let (batch, rest): (Vec<&Entry>, Vec<&Entry>) =
+        entries.iter().partition(|entry| taken.contains(entry.route()));
+    let wide: Vec<&ApiPlan> = batch.into_iter().flat_map(list_plans).collect();
+    let narrower = rest.into_iter().filter(|entry| {
+        let mut plans = list_plans(entry).iter();
+        plans.any(|narrow| wide.iter().any(|wide| covers(wide, narrow)))
+    });
+    taken.extend(narrower.map(|entry| entry.route().clone()));
+    taken
+}

@@ -54,10 +54,22 @@ pub fn translate(plan: &ApiPlan) -> Result<OasApi, Refusal> {
     if let Some(root) = document.as_object_mut() {
         if let Some(ranked) = &plan.ranked {
             role::apply_role(root, plan, ranked, &id)?;
+            remove_idle_operations(root);
         }
         observe::apply_observation(object(root, EXTENSION)?, plan)?;
     }
     Ok(OasApi { id, document })
+}
+
+/// Removes the route's operations if no operation has middleware. Tyk parses and prints each of them at every reload, which
+/// doubles the cost of a plain API. Without extensions they stay, as Tyk Operator writes them.
+fn remove_idle_operations(root: &mut Map<String, Value>) {
+    if base::entries(root).is_none_or(Map::is_empty)
+        && let Some(Value::Object(paths)) = root.get_mut("paths")
+        && paths.keys().eq([EVERY_PATH])
+    {
+        paths.clear();
+    }
 }
 
 /// Finds a token in the route's own request headers. They share their lists with the definition's, which may hold some.

@@ -2,6 +2,9 @@
 //!
 //! Tyk tries its APIs from the longest listen path to the shortest, and counts the names of template variables too. So the
 //! length of a variable's name encodes Gateway API's precedence. The length follows from the API's own host and path alone.
+//!
+//! Ranks are stored data. A paused route keeps its rank, and an earlier operator writes its own again one route after the other.
+//! Any other formula would let an open `/` outrank a protected `/admin` in such a mix.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +21,7 @@ use crate::{
         ApiPlan,
         ranked::{
             Entrance, ID_HOSTS, MAX_LISTEN_PATTERN, MAX_PATH, MAX_SEGMENTS, PathKind, PublicEntrance,
-            RankedApi, Role, count_segments,
+            RankedApi, Role, Share, count_segments,
         },
     },
 };
@@ -33,7 +36,6 @@ const PER_LABEL: usize = PER_SEGMENT * (MAX_SEGMENTS + 1) + 1;
 /// Adjusts the `server` that the plan would have without extensions.
 pub(super) fn set_entrance(server: &mut Map<String, Value>, plan: &ApiPlan, ranked: &RankedApi, id: &str) {
     let mut set = |key: &str, value: Value| server.insert(key.to_owned(), value);
-    let verbatim = |path: String| json!({"value": path, "strip": false});
     match ranked.entrance {
         Entrance::Public(public) => {
             let above_leaf = match &ranked.role {
@@ -42,9 +44,14 @@ pub(super) fn set_entrance(server: &mut Map<String, Value>, plan: &ApiPlan, rank
             };
             // With the lowest rank, the guard for ids does no harm in a Tyk that ignores domains.
             let host = plan.host.as_deref().filter(|host| *host != ID_HOSTS);
-            let length = rank(host, &plan.path, public.path, above_leaf);
+            let leaf = ranked.role.as_leaf();
+            // The rank below a prefix is that of exact paths with fewer segments, which share no request with it.
+            let below_shortcut = leaf.is_some_and(|leaf| leaf.share == Share::Remainder);
+            let length = rank(host, &plan.path, public.path, above_leaf) - usize::from(below_shortcut);
             let template = choose_template(plan, public.path, &ranked.role);
-            set("listenPath", verbatim(pad_listen_path(&template, id, length)));
+            let value = pad_listen_path(&template, id, length);
+            let strips = leaf.is_some_and(|leaf| !leaf.keeps_path);
+            set("listenPath", json!({"value": value, "strip": strips}));
             if let Some(port) = public.port {
                 set("port", port.number.into());
                 set("protocol", if port.is_secure { "https" } else { "http" }.into());
@@ -72,7 +79,7 @@ pub(super) fn set_entrance(server: &mut Map<String, Value>, plan: &ApiPlan, rank
                 Role::Dispatcher(_) => selector::DISPATCHER_PATH,
                 _ => "/",
             };
-            set("listenPath", verbatim(path.to_owned()));
+            set("listenPath", json!({"value": path, "strip": false}));
         }
         Entrance::Hop(port, ref path) => {
             set("listenPath", json!({"value": path, "strip": true}));
@@ -182,10 +189,13 @@ fn choose_template(plan: &ApiPlan, kind: PathKind, role: &Role) -> Template {
         }
         // A version in the path begins behind the listen path.
         Role::Forwarder(_) if kind == PathKind::Prefix && folder.is_empty() => root("a^/|".to_owned()),
-        // A key's `allowed_urls` count from the end of the listen path, so that must not take a letter.
-        Role::Leaf(_) if plan.base.is_some() && kind == PathKind::Prefix && folder.is_empty() => {
+        // Stripping and a key's `allowed_urls` count from the end of the listen path, so that must not take a letter.
+        Role::Leaf(leaf)
+            if (plan.base.is_some() || !leaf.keeps_path) && kind == PathKind::Prefix && folder.is_empty() =>
+        {
             root("a^/|".to_owned())
         }
+        Role::Leaf(leaf) if leaf.share == Share::Shortcut => (plan.path.clone(), r"/\b".to_owned()),
         Role::ClientGuard(_) => root("a^/".to_owned()),
         _ => match_path(&plan.path, kind),
     }
@@ -231,6 +241,20 @@ mod tests {
                 let is_skipped = |piece: &str| piece.starts_with('{') && piece.ends_with('}');
                 assert!(!value.split('/').any(is_skipped), "{value}");
             }
+        }
+    }
+
+    #[test]
+    fn ranks_are_those_that_released_operators_write() {
+        for (host, path, kind, released) in [
+            (None, "/", PathKind::Rest, 296),
+            (Some("*.example.com"), "/", PathKind::Prefix, 563),
+            (Some("a.example.com"), "/", PathKind::Prefix, 696),
+            (Some("a-longer-name.example.com"), "/", PathKind::Prefix, 696),
+            (Some("a.example.com"), "/admin", PathKind::Prefix, 700),
+            (Some("a.example.com"), "/admin", PathKind::Exact, 702),
+        ] {
+            assert_eq!(rank(host, path, kind, 0), released, "{host:?} {path}");
         }
     }
 

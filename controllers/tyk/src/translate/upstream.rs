@@ -9,7 +9,7 @@ use super::{
 };
 use crate::verdict::{
     ApiPlan, Target,
-    ranked::{Leaf, Role, Transport},
+    ranked::{Leaf, Transport},
 };
 
 /// Upstream URL for an unresolved backend (source: Backends). The name does not exist, so Tyk answers 500.
@@ -69,10 +69,7 @@ pub(super) fn build_dead_proxy() -> Value {
 }
 
 fn find_leaf(plan: &ApiPlan) -> Option<&Leaf> {
-    match &plan.ranked.as_ref()?.role {
-        Role::Leaf(leaf) => Some(leaf),
-        _ => None,
-    }
+    plan.ranked.as_ref()?.role.as_leaf()
 }
 
 /// Whether an API has a resolved target.

@@ -123,9 +123,17 @@ pub enum Role {
 }
 
 impl Role {
+    pub(crate) fn as_leaf(&self) -> Option<&Leaf> {
+        match self {
+            Self::Leaf(leaf) => Some(leaf),
+            _ => None,
+        }
+    }
+
     /// Returns the word for the role in the output of `routewright translate`.
     pub fn name(&self) -> &'static str {
         match self {
+            Self::Leaf(leaf) if leaf.share == Share::Shortcut => "shortcut",
             Self::Leaf(_) => "leaf",
             Self::Forwarder(_) | Self::QueryCarrier(..) => "forwarder",
             Self::Selector(_) => "selector",
@@ -141,6 +149,8 @@ impl Role {
 pub struct Leaf {
     /// The backend gets the path as it was sent. Otherwise Tyk strips the plan's path, as it does without extensions.
     pub keeps_path: bool,
+    /// The part of its prefix that a public leaf takes from clients.
+    pub share: Share,
     /// The limit for a request to the backend, in milliseconds.
     pub timeout: Option<u32>,
     /// How the targets are reached.
@@ -171,6 +181,19 @@ pub struct Leaf {
     pub mirroring: Option<Mirroring>,
     /// This hop begins sessions.
     pub sessions: Option<Arc<NewSessions>>,
+}
+
+/// Stripping loses the slash of `/prefix/`, and the rewrite that keeps it is dear. So a leaf with that rewrite may leave most
+/// requests to a *shortcut*, which is a copy without it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Share {
+    /// The leaf has no shortcut.
+    #[default]
+    Whole,
+    /// The paths that go on with a slash and a letter, a digit or `_`.
+    Shortcut,
+    /// The paths that the shortcut leaves. Behind a selector, this leaf still gets all of them.
+    Remainder,
 }
 
 /// The protocol towards a backend.

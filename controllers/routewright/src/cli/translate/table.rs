@@ -118,7 +118,7 @@ fn format_api(api: &Api) -> Vec<String> {
             _ => api.methods.join(","),
         },
         match api.role {
-            None | Some("leaf") => format_upstream(&api.document),
+            None | Some("leaf" | "shortcut") => format_upstream(&api.document),
             Some("guard")
                 if api
                     .document

@@ -93,6 +93,7 @@ fn the_stories_cover_each_role() {
         "leaf",
         "preflight",
         "selector",
+        "shortcut",
     ];
     assert_eq!(roles, all.into());
 }

@@ -29,6 +29,7 @@ mod pki;
 mod platform;
 mod policies;
 mod ports;
+mod prefixes;
 mod protection;
 mod protection_changes;
 mod refusals;

@@ -22,7 +22,8 @@ use crate::{
     verdict::{
         ApiPlan, OperationPlan, Target,
         ranked::{
-            Entrance, Forwarder, Leaf, Preflights, PublicEntrance, RankedApi, Role, Scopes, Transport, Way,
+            Entrance, Forwarder, Leaf, PathKind, Preflights, PublicEntrance, RankedApi, Role, Scopes, Share,
+            Transport, Way,
         },
     },
 };
@@ -327,10 +328,34 @@ fn plan_spare(leaf: &ApiPlan, key: &str) -> ApiPlan {
     }
 }
 
-/// Gives an internal leaf a public entrance, and returns the forwarder if it needs one. `front` has the certificates.
+/// Returns the share of a leaf that strips its prefix behind a public entrance, or `None` if a forwarder is cheaper: Tyk
+/// compiles the template of a public listen path again for each operation with middleware.
+fn find_stripping_share(plan: &ApiPlan, leaf: &Leaf, entrance: &Entrance) -> Option<Share> {
+    let first = plan.operations.values().next()?;
+    let is_bare = plan.operations.len() == Method::ALL.len()
+        && plan.operations.values().all(|one| one == first)
+        && first.full_path.is_none()
+        && first.redirect.is_none()
+        && leaf.cors.is_none()
+        && leaf.preflight.is_none();
+    if !is_bare || !matches!(entrance, Entrance::Public(public) if public.path == PathKind::Prefix) {
+        return None;
+    }
+    if leaf.ways.is_empty() {
+        return Some(Share::Whole);
+    }
+    let only_keeps_slash = leaf
+        .ways
+        .iter()
+        .all(|way| way.checks.is_empty() && way.target.as_slice() == plan.targets);
+    // A shortcut would authenticate under another id.
+    (only_keeps_slash && plan.base.is_none()).then_some(Share::Remainder)
+}
+
+/// Gives an internal leaf a public entrance, and returns the API that it needs beside it, if any. `front` has the certificates.
 ///
-/// Stripping and the operations of a definition need a literal listen path, which cannot carry a rank. Tyk's keys name the id
-/// of the API that authenticates, so the leaf keeps its id.
+/// The operations of a definition need a literal listen path, which cannot carry a rank. Tyk's keys name the id of the API that
+/// authenticates, so the leaf keeps its id. The other API always has the id of a forwarder, so that one replaces the other.
 pub(in crate::model) fn publish(
     plan: &mut ApiPlan,
     front: &ApiPlan,
@@ -348,7 +373,12 @@ pub(in crate::model) fn publish(
     };
     // The public copy for preflights would authenticate under another id.
     let is_rankable = !has_base || (needs.can_be_public && leaf.preflight.is_none());
-    if !is_rankable || !leaf.keeps_path {
+    let share = if leaf.keeps_path {
+        Some(Share::Whole)
+    } else {
+        find_stripping_share(plan, leaf, &entrance)
+    };
+    let Some(share) = share.filter(|_| is_rankable) else {
         let forwarder = Forwarder {
             leaf: leaf_id(),
             preflight: leaf.preflight.clone(),
@@ -360,17 +390,32 @@ pub(in crate::model) fn publish(
             entrance,
             Role::Forwarder(forwarder.into()),
         ));
-    }
+    };
+    let copy = |leaf: Arc<Leaf>| ApiPlan {
+        certificates: front.certificates.clone(),
+        ranked: Some(Box::new(RankedApi {
+            key: append(key, FORWARDER).into(),
+            entrance: entrance.clone(),
+            role: Role::Leaf(leaf),
+        })),
+        ..plan.clone()
+    };
     if leaf.preflight.is_some() {
         // A public API diverts every request with a preflight's header, each time. So a copy is public, and the way back ends here.
-        let (key, role) = (append(key, FORWARDER).into(), Role::Leaf(Arc::clone(leaf)));
-        return Some(ApiPlan {
-            certificates: front.certificates.clone(),
-            ranked: Some(Box::new(RankedApi { key, entrance, role })),
-            ..plan.clone()
-        });
+        return Some(copy(Arc::clone(leaf)));
     }
-    plan.ranked.as_mut()?.entrance = entrance;
+    let shortcut = (share == Share::Remainder).then(|| {
+        copy(Arc::new(Leaf {
+            share: Share::Shortcut,
+            ways: Vec::new(),
+            ..Leaf::clone(leaf)
+        }))
+    });
+    let ranked = plan.ranked.as_mut()?;
+    ranked.entrance = entrance;
+    if let (Role::Leaf(leaf), true) = (&mut ranked.role, shortcut.is_some()) {
+        Arc::make_mut(leaf).share = share;
+    }
     plan.certificates.clone_from(&front.certificates);
-    None
+    shortcut
 }

@@ -25,10 +25,7 @@ pub(in crate::model) fn index_leaves(apis: &[ApiPlan]) -> BTreeMap<String, usize
 }
 
 fn find_leaf(plan: &ApiPlan) -> Option<&Leaf> {
-    match &plan.ranked.as_ref()?.role {
-        Role::Leaf(leaf) => Some(leaf),
-        _ => None,
-    }
+    plan.ranked.as_ref()?.role.as_leaf()
 }
 
 /// Makes one leaf serve a decision list in place of the selector `front`, if it can. Returns whether it does.

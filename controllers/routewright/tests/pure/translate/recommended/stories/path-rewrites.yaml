@@ -1,4 +1,4 @@
-# A leaf that rewrites the path cannot carry a rank, so a forwarder stands in front of it.
+# A stripped prefix takes one API. Another prefix adds a shortcut, and a full path needs a forwarder.
 apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute
 metadata: {name: shop, namespace: shop}
@@ -11,4 +11,7 @@ spec:
       backendRefs: [{name: web, port: 80}]
     - matches: [{path: {value: /status}}]
       filters: [{type: URLRewrite, urlRewrite: {path: {type: ReplaceFullPath, replaceFullPath: /healthz}}}]
+      backendRefs: [{name: web, port: 80}]
+    - matches: [{path: {value: /cart}}]
+      filters: [{type: URLRewrite, urlRewrite: {path: {type: ReplacePrefixMatch, replacePrefixMatch: /}}}]
       backendRefs: [{name: web, port: 80}]

@@ -1,8 +1,11 @@
 //! A managed Gateway through the first revisions of its release, with Tyk Gateway and Valkey. The cluster lacks Tyk's CRDs, so
 //! revision 1 has the context of the class as a hook. No request may fail.
 
+mod hosts;
+
 use std::path::PathBuf;
 
+use futures::FutureExt as _;
 use routewright_e2e::Result;
 use routewright_e2e::backend::keeper::Options;
 use routewright_e2e::install::tyk::Which;
@@ -11,6 +14,7 @@ use routewright_e2e::scenario::context::scenario_alone;
 use routewright_e2e::scenario::stage::Stage;
 use serde_json::{Value, json};
 
+use self::hosts::Hosts;
 use crate::chart::release::{Release, blocking};
 use crate::tyk_managed::traffic::{HOST, Visitor};
 use crate::tyk_managed::{Site, route};
@@ -48,7 +52,7 @@ async fn go_back_and_forth(name: &'static str, cluster: &'static str, source: Op
         let settings = load_images(cluster, Which::Real { program, templates }).await?;
         let home = cluster.namespace("operator").await?;
         let tyk =
-            json!({"extensions": ["all", "grpc-routes"], "managed": {"enabled": true, "settings": settings}});
+            json!({"extensions": ["all", "grpc-routes"], "sessions": {"enabled": true}, "managed": {"enabled": true, "settings": settings}});
         let mut site = Site {
             cluster,
             stage: Stage::new(&s).await?,
@@ -65,21 +69,28 @@ async fn go_back_and_forth(name: &'static str, cluster: &'static str, source: Op
         assert!(hooks.contains("kind: OperatorContext"), "{hooks}");
         let made = rcgen::generate_simple_self_signed([HOST.to_owned()]).unwrap();
         site.set_certificate(&made).await?;
-        let visitor = Visitor::new(cluster, publish(&site).await?, [80, 443], &[&made.cert.pem()])?;
+        let address = publish(&site).await?;
+        let visitor = Visitor::new(cluster, address, [80, 443], &[&made.cert.pem()])?;
+        let hosts = Hosts::publish(&site, address).await?;
         // When the release is upgraded, rolled back and upgraded again, then no request fails
         site.values["logLevel"] = json!("debug");
         let upgrade = async |step: &str| {
             site.release.install(site.values.clone()).await?;
             settle(&site, step).await
         };
-        play("the upgrade", &visitor, upgrade("upgraded")).await?;
-        play("the rollback", &visitor, async {
+        let roll_back = async {
             let words = ["rollback", "routewright", "1", "--wait", "--timeout", "300s"];
             site.release.helm(&words).await?;
             settle(&site, "rolled-back").await
-        })
-        .await?;
-        play("the next upgrade", &visitor, upgrade("upgraded-again")).await
+        };
+        for (what, step) in [
+            ("the upgrade", upgrade("upgraded").boxed_local()),
+            ("the rollback", roll_back.boxed_local()),
+            ("the next upgrade", upgrade("upgraded-again").boxed_local()),
+        ] {
+            hosts.watch(what, play(what, &visitor, step)).await?;
+        }
+        Ok(())
     })
     .await;
 }

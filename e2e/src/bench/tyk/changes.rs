@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use super::installation::Installation;
 use super::measure::await_served;
 use super::objects::{create, host, name, routes, start_backend};
+use super::requests::time_reload_by_hand;
 use crate::base::error::{Error, Result};
 use crate::base::wait;
 use crate::bench::{LIMIT, Tail};
@@ -25,6 +26,8 @@ pub(super) struct ChangeCosts {
     pub(super) routes: usize,
     /// For each new route, the seconds from its POST to its first answer, and those of Tyk's reloads meanwhile. Sorted.
     pub(super) first_answers: Vec<(f64, f64)>,
+    /// The median seconds of a reload of as many hand-written APIs.
+    pub(super) reload_by_hand: f64,
     pub(super) edits: u32,
     /// The requests to the edited route, and those that did not get 200.
     pub(super) requests: usize,
@@ -37,7 +40,11 @@ pub(super) async fn measure_changes(
     which: Which,
     sizes: &[usize],
 ) -> Result<Vec<ChangeCosts>> {
-    let site = Installation::start(cluster, "changes", which, Setup::default()).await?;
+    let setup = Setup {
+        has_extensions: true,
+        ..Setup::default()
+    };
+    let site = Installation::start(cluster, "changes", which, setup).await?;
     let (user, mut log) = (site.operator.user(), Tail::new(cluster)?);
     start_backend(cluster, &site.ns).await?;
     let (mut all, mut next) = (Vec::new(), 0);
@@ -58,6 +65,7 @@ pub(super) async fn measure_changes(
         all.push(ChangeCosts {
             routes: size,
             first_answers,
+            reload_by_hand: tokio::task::block_in_place(|| time_reload_by_hand(size, ROUNDS))?,
             edits: ROUNDS,
             requests,
             failures,

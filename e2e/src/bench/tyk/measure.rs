@@ -181,7 +181,11 @@ pub(super) async fn measure_served(
     which: Which,
     counts: &[usize],
 ) -> Result<Vec<Served>> {
-    let site = Installation::start(cluster, "served", which, Setup::default()).await?;
+    let setup = Setup {
+        has_extensions: true,
+        ..Setup::default()
+    };
+    let site = Installation::start(cluster, "served", which, setup).await?;
     let (client, ns, user) = (&site.client, site.ns.as_str(), site.operator.user());
     start_backend(cluster, ns).await?;
     // The first route of a process costs one more reload, and stays, so that the gateway is not empty.

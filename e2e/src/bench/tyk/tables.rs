@@ -175,7 +175,7 @@ pub(super) fn format_served(all: &[Served]) -> String {
 
 pub(super) fn format_changes(all: &[ChangeCosts]) -> String {
     let mut text = "| routes on Tyk Gateway | POST to the first answer, median | Tyk's reload in it | slowest | Tyk's reload in it | \
-                    edits | requests meanwhile | failed |\n|---|---|---|---|---|---|---|---|\n"
+                    a reload of hand-written APIs | edits | requests meanwhile | failed |\n|---|---|---|---|---|---|---|---|---|\n"
         .to_owned();
     for one in all {
         let times = &one.first_answers;
@@ -185,8 +185,8 @@ pub(super) fn format_changes(all: &[ChangeCosts]) -> String {
         });
         let _ = writeln!(
             text,
-            "| {} | {median} | {slowest} | {} | {} | {} |",
-            one.routes, one.edits, one.requests, one.failures
+            "| {} | {median} | {slowest} | {:.2} s | {} | {} | {} |",
+            one.routes, one.reload_by_hand, one.edits, one.requests, one.failures
         );
     }
     text

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
+use std::io::{Read as _, Write as _};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -15,6 +16,8 @@ use crate::base::wait::PATIENCE;
 use crate::base::{net, sh, times};
 
 const SECRET: &str = "secret-of-the-benchmark";
+/// The reloads of one measurement. Not each of them meets a garbage collection.
+const RELOADS: u32 = 3;
 
 /// A process that is killed when the value is dropped.
 struct Running(Child);
@@ -102,15 +105,47 @@ impl Gateway {
         wait_until("the gateway is ready", || {
             gateway.control("GET", "/ready", "").map_err(|e| e.to_string())
         })?;
-        for document in documents {
-            match document.get(POLICY) {
-                Some(policy) => gateway.control("POST", "/tyk/policies", &policy.to_string())?,
-                None => gateway.control("POST", "/tyk/apis/oas", &document.to_string())?,
-            }
-        }
-        // A blocking reload of thousands of APIs would outlast the client's timeout. The warm-up waits for the APIs.
-        gateway.control("GET", "/tyk/reload/", "")?;
+        // Tyk takes one processor for each write.
+        std::thread::scope(|scope| {
+            let (first, second) = documents.split_at(documents.len() / 2);
+            let other = scope.spawn(|| gateway.write(second));
+            gateway.write(first)?;
+            other.join().map_err(|_| Error::other("a writer panicked"))?
+        })?;
+        gateway.reload()?;
         Ok(gateway)
+    }
+
+    fn write(&self, documents: &[Value]) -> Result<()> {
+        documents
+            .iter()
+            .try_for_each(|document| match document.get(POLICY) {
+                Some(policy) => self.control("POST", "/tyk/policies", &policy.to_string()),
+                None => self.control("POST", "/tyk/apis/oas", &document.to_string()),
+            })
+    }
+
+    /// Returns when Tyk has loaded its files. With thousands of APIs, that would outlast the timeout of the usual client.
+    pub(super) fn reload(&self) -> Result<()> {
+        let request =
+            format!("GET /tyk/reload/?block=true HTTP/1.0\r\nX-Tyk-Authorization: {SECRET}\r\n\r\n");
+        let (mut stream, mut answer) = (
+            TcpStream::connect(self.address).at("reach", "Tyk")?,
+            String::new(),
+        );
+        stream.write_all(request.as_bytes()).at("write to", "Tyk")?;
+        stream.read_to_string(&mut answer).at("read from", "Tyk")?;
+        let is_done = answer.starts_with("HTTP/1.0 200");
+        is_done
+            .then_some(())
+            .ok_or_else(|| Error::other(format!("the reload failed: {answer}")))
+    }
+
+    /// Returns the CPU seconds of a reload in which no API has changed.
+    pub(super) fn measure_reload(&self) -> Result<f64> {
+        let before = self.read_cpu()?;
+        (0..RELOADS).try_for_each(|_| self.reload())?;
+        Ok(self.read_cpu()?.saturating_sub(before).as_secs_f64() / f64::from(RELOADS))
     }
 
     fn control(&self, method: &str, path: &str, body: &str) -> Result<()> {

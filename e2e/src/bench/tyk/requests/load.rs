@@ -4,23 +4,24 @@ use std::fs;
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
-use std::time::Duration;
 
 use rustix::process::{Resource, getrlimit, setrlimit};
 use serde::Serialize;
 
 use super::gateway::Gateway;
-use super::route_shapes::{Row, name_host};
+use super::places::Place;
+use super::route_shapes::Row;
 use crate::base::error::{Error, IoContext, Result};
-use crate::base::wait::PATIENCE;
 use crate::base::{net, sh};
 
-/// Sends to each host in turn, and prints the totals in one line. Its arguments are the path, a header line and the hosts' number.
+/// Sends each request in turn, and prints the totals in one line. Its arguments are a header line, and a file with a path and a
+/// host on each line.
 const SCRIPT: &str = r#"
 local requests, last = {}, 0
 function init(args)
-  for n = 1, tonumber(args[3]) do
-    requests[n] = string.format("GET %s HTTP/1.1\r\nHost: h%d.bench.test\r\n%s\r\n\r\n", args[1], n - 1, args[2])
+  for line in io.lines(args[2]) do
+    local path, host = line:match("(%S+) (%S+)")
+    table.insert(requests, string.format("GET %s HTTP/1.1\r\nHost: %s\r\n%s\r\n\r\n", path, host, args[1]))
   end
 end
 function request()
@@ -76,27 +77,21 @@ fn serve(number: usize, mut stream: &TcpStream) -> std::io::Result<()> {
     Ok(())
 }
 
-/// Waits for the APIs, and asks every host once: Tyk then has its connections, and each request is known to reach its backend.
-pub(super) fn warm_up(gateway: &Gateway, row: &Row, routes: usize) -> Result<()> {
-    let ask = |n: usize| {
-        let headers = [("Host", &*name_host(n)), row.header];
+/// Asks every route once: Tyk then has its connections, and each request is known to reach its backend.
+pub(super) fn warm_up(gateway: &Gateway, row: &Row, places: &[Place]) -> Result<()> {
+    let ask = |place: &Place| {
+        let (headers, path) = ([("Host", &*place.host), row.header], row.locate(place));
         let answer =
-            net::request_here(gateway.address, "GET", row.path, &headers, b"").map_err(|e| e.to_string())?;
+            net::request_here(gateway.address, "GET", &path, &headers, b"").map_err(|e| e.to_string())?;
         match answer.header("x-backend") {
             Some(found) if found == row.backend.to_string() => Ok(()),
             found => Err(format!(
-                "{}: host {n} got {} from backend {found:?}",
-                row.name, answer.status
+                "{}: {}{path} got {} from backend {found:?}",
+                row.name, place.host, answer.status
             )),
         }
     };
-    sh::wait_for(
-        "Tyk serves the APIs",
-        PATIENCE,
-        Duration::from_millis(100),
-        || ask(0),
-    )?;
-    (1..routes).try_for_each(ask).map_err(Error::other)
+    places.iter().try_for_each(ask).map_err(Error::other)
 }
 
 /// The sums of several runs of `wrk`.
@@ -113,23 +108,24 @@ impl Sample {
         &mut self,
         gateway: &Gateway,
         row: &Row,
-        routes: usize,
+        places: &[Place],
         folder: &Path,
     ) -> Result<()> {
         let script = folder.join("tyk-requests.lua");
         fs::write(&script, SCRIPT).at("write", &script)?;
+        let list = folder.join("tyk-requests.txt");
+        let lines = places
+            .iter()
+            .map(|place| [&row.locate(place), " ", &place.host, "\n"].concat());
+        fs::write(&list, String::from_iter(lines)).at("write", &list)?;
         let mut wrk = sh::command(
             "wrk",
             ["--threads=1", "--connections=8", "--duration=1s", "--script"],
         );
         let (url, (name, value)) = (format!("http://{}", gateway.address), row.header);
-        wrk.arg(script).args([
-            &url,
-            "--",
-            row.path,
-            &format!("{name}: {value}"),
-            &routes.to_string(),
-        ]);
+        wrk.arg(script)
+            .args([&url, "--", &format!("{name}: {value}")])
+            .arg(list);
         let before = gateway.read_cpu()?;
         let printed = sh::run(wrk)?;
         self.cpu_seconds += gateway.read_cpu()?.saturating_sub(before).as_secs_f64();

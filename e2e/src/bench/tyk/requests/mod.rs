@@ -2,17 +2,20 @@
 
 mod gateway;
 mod load;
+mod places;
 mod route_shapes;
 mod tokens;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use serde::Serialize;
 use serde_json::json;
 
 use self::gateway::Gateway;
 use self::load::{Backend, Sample};
+use self::places::{Layout, Place};
 use self::route_shapes::{Row, Setup};
 use self::tokens::{Issuer, POLICY};
 use crate::base::env::read_variable;
@@ -24,7 +27,7 @@ use crate::install::tyk::Which;
 
 /// Seconds of load for each row, and again for its baseline.
 const SECONDS: &str = "BENCH_SECONDS";
-/// A part of the names of the rows to measure.
+/// Parts of the names of the rows to measure, separated by `|`.
 const ROWS: &str = "BENCH_ROWS";
 
 /// The figures of one row for one number of routes.
@@ -35,6 +38,14 @@ struct Figures {
     apis: usize,
     measured: Sample,
     baseline: Sample,
+    /// The CPU seconds of a reload.
+    reload: f64,
+    baseline_reload: f64,
+}
+
+/// What a baseline depends on. Setups that agree in it share one gateway.
+fn describe_baseline(setup: Setup) -> (bool, bool, Layout) {
+    (setup.measures_setting(), setup.takes_tokens(), setup.layout())
 }
 
 /// Measures every row for each number of routes, and writes the results. Returns their folder.
@@ -58,44 +69,49 @@ pub(super) fn run(counts: &[usize]) -> Result<PathBuf> {
         Gateway::start(&program, &templates, &folder.join(name), documents, variables)
     };
     let (issuer, part) = (Issuer::start()?, read_variable(ROWS).unwrap_or_default());
-    let is_chosen = |row: &&Row| row.name.contains(&part);
+    let is_chosen = |row: &&Row| part.split('|').any(|part| row.name.contains(part));
     let setups = Setup::ALL
         .into_iter()
         .filter(|setup| setup.rows().iter().any(|row| is_chosen(&row)));
-    let setups: Vec<Setup> = setups.collect();
+    let mut setups: Vec<Setup> = setups.collect();
+    setups.sort_by_key(|setup| describe_baseline(*setup));
     if setups.is_empty() {
         return Err(Error::other(format!("{ROWS}: no row has {part:?} in its name")));
     }
     let mut all = Vec::new();
     for &routes in counts {
-        for setup in &setups {
-            let tokens = setup.takes_tokens().then_some(&issuer);
+        for group in setups.chunk_by(|a, b| describe_baseline(*a) == describe_baseline(*b)) {
+            let Some(first) = group.first() else { continue };
+            let places = first.layout().list_places(routes);
+            let tokens = first.takes_tokens().then_some(&issuer);
             // A gateway of its own, because every loaded API slows Tyk's search for the others.
-            let unchanged = if setup.measures_setting() {
-                Setup::Managed.translate(&operator, routes, backend.port, &issuer)?
+            let unchanged = if first.measures_setting() {
+                Setup::Managed.translate(&operator, &places, backend.port, &issuer)?
             } else {
-                route_shapes::write_by_hand(routes, backend.port, tokens)
+                route_shapes::write_by_hand(&places, backend.port, tokens)
             };
-            let baseline = start("tyk-baseline", &unchanged, &BTreeMap::new())?;
-            let documents = setup.translate(&operator, routes, backend.port, &issuer)?;
-            let gateway = start("tyk-routes", &documents, &setup.list_variables(backend.port[1])?)?;
-            for row in setup.rows().iter().filter(is_chosen) {
-                say(format!("{routes} routes: {}", row.name));
-                let header = tokens.map_or(row.header, |issuer| issuer.header);
-                let (measured, baseline) = measure_row(
-                    [&gateway, &baseline],
-                    &Row { header, ..*row },
-                    routes,
-                    seconds,
-                    &folder,
-                )?;
-                all.push(Figures {
-                    row: row.name,
-                    routes,
-                    apis: documents.iter().filter(|one| one.get(POLICY).is_none()).count(),
-                    measured,
-                    baseline,
-                });
+            let by_hand = start("tyk-baseline", &unchanged, &BTreeMap::new())?;
+            let baseline_reload = by_hand.measure_reload()?;
+            for setup in group {
+                let documents = setup.translate(&operator, &places, backend.port, &issuer)?;
+                let gateway = start("tyk-routes", &documents, &setup.list_variables(backend.port[1])?)?;
+                let reload = gateway.measure_reload()?;
+                for row in setup.rows().iter().filter(is_chosen) {
+                    say(format!("{routes} routes: {}", row.name));
+                    let header = tokens.map_or(row.header, |issuer| issuer.header);
+                    let row = Row { header, ..*row };
+                    let (measured, baseline) =
+                        measure_row([&gateway, &by_hand], &row, &places, seconds, &folder)?;
+                    all.push(Figures {
+                        row: row.name,
+                        routes,
+                        apis: documents.iter().filter(|one| one.get(POLICY).is_none()).count(),
+                        measured,
+                        baseline,
+                        reload,
+                        baseline_reload,
+                    });
+                }
             }
         }
         crate::bench::write_results(&folder, "requests", json!(all), &format_table(&all))?;
@@ -103,29 +119,47 @@ pub(super) fn run(counts: &[usize]) -> Result<PathBuf> {
     Ok(folder)
 }
 
+/// Returns the median seconds that a client waits for the reload of this many hand-written APIs. Tyk reloads at the ticks of a
+/// second, so the `rounds` begin at different parts of one.
+pub(super) fn time_reload_by_hand(routes: usize, rounds: u32) -> Result<f64> {
+    let (program, templates) = Which::require()?;
+    let documents = route_shapes::write_by_hand(&Layout::EqualHosts.list_places(routes), [80; 2], None);
+    let folder = folder()?.join("tyk-baseline");
+    let gateway = Gateway::start(&program, &templates, &folder, &documents, &BTreeMap::new())?;
+    let mut times = Vec::new();
+    for round in 0..rounds {
+        std::thread::sleep(Duration::from_secs(1) * round / rounds);
+        let begun = Instant::now();
+        gateway.reload()?;
+        times.push(begun.elapsed());
+    }
+    times.sort();
+    Ok(times.get(times.len() / 2).map_or(0.0, Duration::as_secs_f64))
+}
+
 /// Alternates between the two gateways each second, so that a busy machine slows both alike.
 fn measure_row(
     gateways: [&Gateway; 2],
     row: &Row,
-    routes: usize,
+    places: &[Place],
     seconds: u32,
     folder: &Path,
 ) -> Result<(Sample, Sample)> {
     let ([ours, by_hand], plain) = (gateways, &row.to_baseline());
-    load::warm_up(ours, row, routes)?;
-    load::warm_up(by_hand, plain, routes)?;
+    load::warm_up(ours, row, places)?;
+    load::warm_up(by_hand, plain, places)?;
     let (mut measured, mut baseline) = (Sample::default(), Sample::default());
     for _ in 0..seconds {
-        baseline.add_second(by_hand, plain, routes, folder)?;
-        measured.add_second(ours, row, routes, folder)?;
+        baseline.add_second(by_hand, plain, places, folder)?;
+        measured.add_second(ours, row, places, folder)?;
     }
     Ok((measured, baseline))
 }
 
 fn format_table(all: &[Figures]) -> String {
     let mut table =
-        "| routes | kind of route | APIs | CPU per request | × baseline | requests a second | × baseline |\n\
-                     |---|---|---|---|---|---|---|\n"
+        "| routes | kind of route | APIs | CPU per request | × baseline | requests a second | × baseline | \
+         CPU per reload | × baseline |\n|---|---|---|---|---|---|---|---|---|\n"
             .to_owned();
     for Figures {
         row,
@@ -133,12 +167,15 @@ fn format_table(all: &[Figures]) -> String {
         apis,
         measured,
         baseline,
+        reload,
+        baseline_reload,
     } in all
     {
         let (cpu, rate) = (measured.cpu_micros_per_request(), measured.rate());
         let (cpu_ratio, rate_ratio) = (cpu / baseline.cpu_micros_per_request(), rate / baseline.rate());
         table.push_str(&format!(
-            "| {routes} | {row} | {apis} | {cpu:.0} µs | {cpu_ratio:.2} | {rate:.0} | {rate_ratio:.2} |\n"
+            "| {routes} | {row} | {apis} | {cpu:.0} µs | {cpu_ratio:.2} | {rate:.0} | {rate_ratio:.2} | {reload:.2} s | {:.2} |\n",
+            reload / baseline_reload
         ));
     }
     table

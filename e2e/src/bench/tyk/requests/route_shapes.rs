@@ -5,6 +5,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
+use super::places::{Layout, Place};
 use super::tokens::{Issuer, POLICY};
 use crate::base::error::{Error, Result};
 use crate::base::sh;
@@ -21,7 +22,10 @@ const RECEIVER: &str = "http://receiver";
 #[derive(Clone, Copy)]
 pub(super) struct Row {
     pub(super) name: &'static str,
-    pub(super) path: &'static str,
+    /// Replaces the prefix of the route.
+    pub(super) prefix: Option<&'static str>,
+    /// The path behind the prefix.
+    pub(super) rest: &'static str,
     pub(super) header: (&'static str, &'static str),
     /// The number of the backend that must answer.
     pub(super) backend: usize,
@@ -30,13 +34,18 @@ pub(super) struct Row {
 const fn build_row(name: &'static str) -> Row {
     Row {
         name,
-        path: "/app/x",
+        prefix: None,
+        rest: "/x",
         header: ("Accept", "*/*"),
         backend: STABLE,
     }
 }
 
 impl Row {
+    pub(super) fn locate(&self, place: &Place) -> String {
+        format!("{}{}", self.prefix.unwrap_or(&place.prefix), self.rest)
+    }
+
     /// Returns the same request for the hand-written APIs, which have one path and one backend.
     pub(super) fn to_baseline(self) -> Self {
         Self {
@@ -53,10 +62,16 @@ pub(super) enum Setup {
     /// Without `host-case`, which makes a pattern of each hostname.
     LiteralHosts,
     Plain,
+    EqualHosts,
+    OneHost,
+    OneLiteralHost,
     Header,
     Cors,
     Definition,
+    Strip,
     Rewrite,
+    /// A rewrite to another prefix behind a definition, where it needs a forwarder.
+    DefinedRewrite,
     Neighbour,
     /// An AuthenticationFilter for JWTs, without extensions.
     DefaultTokens,
@@ -69,16 +84,13 @@ pub(super) enum Setup {
     Managed,
 }
 
-pub(super) fn name_host(n: usize) -> String {
-    format!("h{n}.bench.test")
-}
-
 fn build_object(api_version: &str, kind: &str, (namespace, name): (&str, &str), spec: Value) -> Value {
     json!({"apiVersion": api_version, "kind": kind, "metadata": {"namespace": namespace, "name": name}, "spec": spec})
 }
 
-fn build_route(namespace: &str, n: usize, rules: Value) -> Value {
-    let spec = json!({"parentRefs": [{"namespace": "infra", "name": "edge"}], "hostnames": [name_host(n)], "rules": rules});
+fn build_route(namespace: &str, n: usize, host: &str, rules: Value) -> Value {
+    let spec =
+        json!({"parentRefs": [{"namespace": "infra", "name": "edge"}], "hostnames": [host], "rules": rules});
     build_object(
         "gateway.networking.k8s.io/v1",
         "HTTPRoute",
@@ -150,14 +162,19 @@ fn build_definition(n: usize) -> [Value; 2] {
 }
 
 impl Setup {
-    pub(super) const ALL: [Self; 13] = [
+    pub(super) const ALL: [Self; 18] = [
         Self::Default,
         Self::LiteralHosts,
         Self::Plain,
+        Self::EqualHosts,
+        Self::OneHost,
+        Self::OneLiteralHost,
         Self::Header,
         Self::Cors,
         Self::Definition,
+        Self::Strip,
         Self::Rewrite,
+        Self::DefinedRewrite,
         Self::Neighbour,
         Self::DefaultTokens,
         Self::Tokens,
@@ -165,6 +182,14 @@ impl Setup {
         Self::NoKeepAlive,
         Self::Metrics,
     ];
+
+    pub(super) fn layout(self) -> Layout {
+        match self {
+            Self::EqualHosts => Layout::EqualHosts,
+            Self::OneHost | Self::OneLiteralHost => Layout::OneHost,
+            _ => Layout::MixedHosts,
+        }
+    }
 
     /// Whether the baseline has the same routes without the setting, in place of hand-written APIs.
     pub(super) fn measures_setting(self) -> bool {
@@ -204,6 +229,9 @@ impl Setup {
             Self::Default => const { &[build_row("plain, no extensions")] },
             Self::LiteralHosts => const { &[build_row("plain, only precedence")] },
             Self::Plain => const { &[build_row("plain")] },
+            Self::EqualHosts => const { &[build_row("plain, hostnames of one length")] },
+            Self::OneHost => const { &[build_row("plain, paths of one host")] },
+            Self::OneLiteralHost => const { &[build_row("plain, paths of one host, only precedence")] },
             Self::Header => {
                 const {
                     &[
@@ -231,13 +259,25 @@ impl Setup {
             Self::NoKeepAlive => const { &[build_row("setting: a connection for each request")] },
             Self::Metrics => const { &[build_row("setting: metrics")] },
             Self::Managed => &[],
-            Self::Rewrite => const { &[build_row("prefix rewrite")] },
+            Self::Strip => const { &[build_row("prefix stripped")] },
+            Self::Rewrite => {
+                const {
+                    &[
+                        build_row("prefix replaced"),
+                        Row {
+                            rest: "/",
+                            ..build_row("prefix replaced, request for the prefix itself")
+                        },
+                    ]
+                }
+            }
+            Self::DefinedRewrite => const { &[build_row("prefix replaced, attached definition")] },
             Self::Neighbour => {
                 const {
                     &[
                         build_row("path shared with a neighbour's header match"),
                         Row {
-                            path: "/other/x",
+                            prefix: Some("/other"),
                             ..build_row("another path of that host")
                         },
                     ]
@@ -246,17 +286,26 @@ impl Setup {
         }
     }
 
-    fn list_objects(self, n: usize, [stable, canary]: [u16; 2], issuer: &Issuer) -> Vec<Value> {
+    fn list_objects(
+        self,
+        n: usize,
+        place: &Place,
+        [stable, canary]: [u16; 2],
+        issuer: &Issuer,
+    ) -> Vec<Value> {
         let to_stable = json!([{"name": "b0", "port": stable}]);
-        let app = json!({"path": {"value": "/app"}});
+        let app = json!({"path": {"value": place.prefix}});
         let plain = json!({"matches": [app], "backendRefs": to_stable});
-        let by_header = json!({"matches": [{"path": {"value": "/app"}, "headers": [{"name": "X-Canary", "value": "1"}]}],
+        let by_header = json!({"matches": [{"path": {"value": place.prefix}, "headers": [{"name": "X-Canary", "value": "1"}]}],
                                "backendRefs": [{"name": "b1", "port": canary}]});
-        let own = |rules| build_route("shop", n, rules);
+        let own = |rules| build_route("shop", n, &place.host, rules);
         match self {
             Self::Default
             | Self::LiteralHosts
             | Self::Plain
+            | Self::EqualHosts
+            | Self::OneHost
+            | Self::OneLiteralHost
             | Self::ConnectionAge
             | Self::NoKeepAlive
             | Self::Metrics
@@ -268,11 +317,12 @@ impl Setup {
                     json!([{"matches": [app], "filters": [filter], "backendRefs": to_stable}]),
                 )]
             }
-            Self::Rewrite => {
-                let filter = json!({"type": "URLRewrite", "urlRewrite": {"path": {"type": "ReplacePrefixMatch", "replacePrefixMatch": "/v2"}}});
-                vec![own(
-                    json!([{"matches": [app], "filters": [filter], "backendRefs": to_stable}]),
-                )]
+            Self::Strip | Self::Rewrite | Self::DefinedRewrite => {
+                let prefix = if self == Self::Strip { "/" } else { "/v2" };
+                let filter = json!({"type": "URLRewrite", "urlRewrite": {"path": {"type": "ReplacePrefixMatch", "replacePrefixMatch": prefix}}});
+                let route = own(json!([{"matches": [app], "filters": [filter], "backendRefs": to_stable}]));
+                let definition = (self == Self::DefinedRewrite).then(|| build_definition(n));
+                definition.into_iter().flatten().chain([route]).collect()
             }
             Self::DefaultTokens | Self::Tokens => {
                 let (kind, name) = ("AuthenticationFilter", format!("r{n}"));
@@ -294,7 +344,7 @@ impl Setup {
             Self::Neighbour => {
                 let both =
                     json!([{"matches": [app, {"path": {"value": "/other"}}], "backendRefs": to_stable}]);
-                vec![own(both), build_route("lab", n, json!([by_header]))]
+                vec![own(both), build_route("lab", n, &place.host, json!([by_header]))]
             }
         }
     }
@@ -303,16 +353,18 @@ impl Setup {
     pub(super) fn translate(
         self,
         operator: &Path,
-        routes: usize,
+        places: &[Place],
         ports: [u16; 2],
         issuer: &Issuer,
     ) -> Result<Vec<Value>> {
         let mut objects = list_platform(self.describe_context(), ports);
-        objects.extend((0..routes).flat_map(|n| self.list_objects(n, ports, issuer)));
+        for (n, place) in places.iter().enumerate() {
+            objects.extend(self.list_objects(n, place, ports, issuer));
+        }
         let mut command = sh::command(operator, ["translate", "-o", "json", "-f", "-"]);
         let extensions = match self {
             Self::Default | Self::DefaultTokens => None,
-            Self::LiteralHosts => Some("--extensions=precedence"),
+            Self::LiteralHosts | Self::OneLiteralHost => Some("--extensions=precedence"),
             _ => Some("--extensions=all"),
         };
         command.args(extensions).env_clear();
@@ -341,15 +393,15 @@ fn move_to_main_port(mut document: Value) -> Value {
     document
 }
 
-/// Builds one API for each host, with no middleware but the checks of an `issuer`'s tokens.
-pub(super) fn write_by_hand(routes: usize, [stable, _]: [u16; 2], issuer: Option<&Issuer>) -> Vec<Value> {
-    let build = |n| {
+/// Builds one API for each place, with no middleware but the checks of an `issuer`'s tokens.
+pub(super) fn write_by_hand(places: &[Place], [stable, _]: [u16; 2], issuer: Option<&Issuer>) -> Vec<Value> {
+    let build = |(n, place): (usize, &Place)| {
         let id = format!("by-hand-{n}");
         let api = json!({
             "openapi": "3.0.3", "info": {"title": id, "version": "1"}, "paths": {},
             "x-tyk-api-gateway": {
                 "info": {"id": id, "name": id, "state": {"active": true}},
-                "server": {"listenPath": {"value": "/app"}, "customDomain": {"enabled": true, "name": name_host(n)}},
+                "server": {"listenPath": {"value": place.prefix}, "customDomain": {"enabled": true, "name": place.host}},
                 "upstream": {"url": format!("http://127.0.0.1:{stable}"), "preserveHostHeader": {"enabled": true}},
             },
         });
@@ -358,5 +410,5 @@ pub(super) fn write_by_hand(routes: usize, [stable, _]: [u16; 2], issuer: Option
             None => vec![api],
         }
     };
-    (0..routes).flat_map(build).collect()
+    places.iter().enumerate().flat_map(build).collect()
 }

@@ -73,21 +73,25 @@ fn build_readme_step() -> Step {
     }
 }
 
-/// Applies the two routes that the quick start recommends, and expects that its key still works.
+/// Runs the commands of the redirect that the quick start recommends, and expects that the route still demands its key.
 fn build_redirect_step() -> Step {
     let page = read("routes.md");
     let (_, section) = page.split_once("## Serve HTTPS, and redirect from HTTP").unwrap();
-    let (_, routes) = section.split_once("\n---\n").unwrap();
-    let (routes, _) = routes.split_once("```").unwrap();
-    let observed = "--for=jsonpath='{.status.parents[0].conditions[0].observedGeneration}'=2";
+    let is_code = |line: &&str| line.starts_with("    ");
+    let block = section
+        .lines()
+        .skip_while(|line| !is_code(line))
+        .take_while(is_code);
+    let accepted = "--for=jsonpath='{.status.parents[0].conditions[0].status}'=True";
     Step {
         heading: "the redirect to HTTPS".to_owned(),
         commands: vec![
-            format!("kubectl apply -f - <<'ROUTES'\n{routes}ROUTES"),
-            format!("kubectl -n shop wait httproute/shop --timeout=1m {observed}"),
-            r#"ask -H "Authorization: $key"; kubectl -n shop delete httproute to-https"#.to_owned(),
+            Vec::from_iter(block.map(|line| &line[4..])).join("\n"),
+            format!("kubectl -n shop wait httproute/to-https --timeout=1m {accepted}"),
+            r#"ask -H "Authorization: $key""#.to_owned(),
+            "ask; kubectl -n shop delete httproute to-https".to_owned(),
         ],
-        promised: vec!["200".to_owned()],
+        promised: vec!["200".to_owned(), "401".to_owned()],
     }
 }
 

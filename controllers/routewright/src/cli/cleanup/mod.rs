@@ -48,7 +48,7 @@ pub struct CleanupArgs {
     pub garage: bool,
 
     /// With --garage: release only this kind.
-    #[arg(long, env = "GARAGE_ONLY", value_name = "KIND", value_parser = ["buckets", "keys"])]
+    #[arg(long, help_heading = FOR_JOBS, env = "GARAGE_ONLY", value_name = "KIND", value_parser = ["buckets", "keys"])]
     pub garage_only: Option<String>,
 
     /// Delete the operator's APIs, policies and keys from Tyk, so that their routes are served no more, and take its finalizers,
@@ -114,7 +114,7 @@ pub struct CleanupArgs {
     /// Do nothing and fail while this Deployment is there with the feature on: for a Job that must only run on uninstall. In
     /// the namespace of --namespace.
     #[arg(
-        long,
+        long, help_heading = FOR_JOBS,
         value_name = "NAME",
         requires = "namespace",
         conflicts_with = "stop_deployment"
@@ -122,16 +122,16 @@ pub struct CleanupArgs {
     pub unless_deployed: Option<String>,
 
     /// Scale this Deployment to 0 before. In the namespace of --namespace.
-    #[arg(long, value_name = "NAME", requires = "namespace")]
+    #[arg(long, help_heading = FOR_JOBS, value_name = "NAME", requires = "namespace")]
     pub stop_deployment: Option<String>,
 
     /// With --stop-deployment: do nothing and fail if the Deployment does not belong to this Helm release:
     /// NAME, or NAMESPACE/NAME.
-    #[arg(long, value_name = "RELEASE", requires = "stop_deployment")]
+    #[arg(long, help_heading = FOR_JOBS, value_name = "RELEASE", requires = "stop_deployment")]
     pub helm_release: Option<String>,
 
     /// Wait before until no Pod with these labels runs, for 90 s at most. In the namespace of --namespace.
-    #[arg(long, value_name = "SELECTOR", requires = "namespace")]
+    #[arg(long, help_heading = FOR_JOBS, value_name = "SELECTOR", requires = "namespace")]
     pub after_pods: Option<String>,
 
     /// Where the operator runs. This does not limit the cleanup to a namespace.
@@ -167,6 +167,8 @@ impl CleanupArgs {
         self.garage && self.garage_only.as_deref().is_none_or(|only| only == kind)
     }
 }
+
+const FOR_JOBS: &str = "For the chart's Jobs";
 
 const AFTER_HELP: &str = "\
 On a terminal, names the cluster, counts what would change, and asks before it acts, unless you pass --yes. Without a \

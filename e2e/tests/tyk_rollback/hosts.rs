@@ -78,7 +78,10 @@ impl Hosts {
         let hosts = Self {
             cluster: site.cluster,
             address,
-            key: site.stage.until("a key", "Secret", "admin", read_key).await?,
+            key: site
+                .stage
+                .until("a key", "Secret", "admin-tyk-key", read_key)
+                .await?,
         };
         // Each connection meets one of the Pods.
         for n in (0..4 * HOSTS).map(|n| n % HOSTS) {

@@ -20,8 +20,8 @@ use crate::{
     verdict::{
         ApiPlan,
         ranked::{
-            Entrance, ID_HOSTS, MAX_LISTEN_PATTERN, MAX_PATH, MAX_SEGMENTS, PathKind, PublicEntrance,
-            RankedApi, Role, Share, count_segments,
+            Entrance, ID_HOSTS, MAX_LISTEN_PATTERN, MAX_PATH, MAX_SEGMENTS, PathKind, PathShare,
+            PublicEntrance, RankedApi, Role, count_segments,
         },
     },
 };
@@ -46,7 +46,7 @@ pub(super) fn set_entrance(server: &mut Map<String, Value>, plan: &ApiPlan, rank
             let host = plan.host.as_deref().filter(|host| *host != ID_HOSTS);
             let leaf = ranked.role.as_leaf();
             // The rank below a prefix is that of exact paths with fewer segments, which share no request with it.
-            let below_shortcut = leaf.is_some_and(|leaf| leaf.share == Share::Remainder);
+            let below_shortcut = leaf.is_some_and(|leaf| leaf.share == PathShare::Remainder);
             let length = rank(host, &plan.path, public.path, above_leaf) - usize::from(below_shortcut);
             let template = choose_template(plan, public.path, &ranked.role);
             let value = pad_listen_path(&template, id, length);
@@ -195,7 +195,7 @@ fn choose_template(plan: &ApiPlan, kind: PathKind, role: &Role) -> Template {
         {
             root("a^/|".to_owned())
         }
-        Role::Leaf(leaf) if leaf.share == Share::Shortcut => (plan.path.clone(), r"/\b".to_owned()),
+        Role::Leaf(leaf) if leaf.share == PathShare::Shortcut => (plan.path.clone(), r"/\b".to_owned()),
         Role::ClientGuard(_) => root("a^/".to_owned()),
         _ => match_path(&plan.path, kind),
     }

@@ -133,7 +133,7 @@ impl Role {
     /// Returns the word for the role in the output of `routewright translate`.
     pub fn name(&self) -> &'static str {
         match self {
-            Self::Leaf(leaf) if leaf.share == Share::Shortcut => "shortcut",
+            Self::Leaf(leaf) if leaf.share == PathShare::Shortcut => "shortcut",
             Self::Leaf(_) => "leaf",
             Self::Forwarder(_) | Self::QueryCarrier(..) => "forwarder",
             Self::Selector(_) => "selector",
@@ -150,7 +150,7 @@ pub struct Leaf {
     /// The backend gets the path as it was sent. Otherwise Tyk strips the plan's path, as it does without extensions.
     pub keeps_path: bool,
     /// The part of its prefix that a public leaf takes from clients.
-    pub share: Share,
+    pub share: PathShare,
     /// The limit for a request to the backend, in milliseconds.
     pub timeout: Option<u32>,
     /// How the targets are reached.
@@ -186,7 +186,7 @@ pub struct Leaf {
 /// Stripping loses the slash of `/prefix/`, and the rewrite that keeps it is dear. So a leaf with that rewrite may leave most
 /// requests to a *shortcut*, which is a copy without it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Share {
+pub enum PathShare {
     /// The leaf has no shortcut.
     #[default]
     Whole,

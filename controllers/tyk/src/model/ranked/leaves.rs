@@ -22,8 +22,8 @@ use crate::{
     verdict::{
         ApiPlan, OperationPlan, Target,
         ranked::{
-            Entrance, Forwarder, Leaf, PathKind, Preflights, PublicEntrance, RankedApi, Role, Scopes, Share,
-            Transport, Way,
+            Entrance, Forwarder, Leaf, PathKind, PathShare, Preflights, PublicEntrance, RankedApi, Role,
+            Scopes, Transport, Way,
         },
     },
 };
@@ -330,7 +330,7 @@ fn plan_spare(leaf: &ApiPlan, key: &str) -> ApiPlan {
 
 /// Returns the share of a leaf that strips its prefix behind a public entrance, or `None` if a forwarder is cheaper: Tyk
 /// compiles the template of a public listen path again for each operation with middleware.
-fn find_stripping_share(plan: &ApiPlan, leaf: &Leaf, entrance: &Entrance) -> Option<Share> {
+fn find_stripping_share(plan: &ApiPlan, leaf: &Leaf, entrance: &Entrance) -> Option<PathShare> {
     let first = plan.operations.values().next()?;
     let is_bare = plan.operations.len() == Method::ALL.len()
         && plan.operations.values().all(|one| one == first)
@@ -342,14 +342,14 @@ fn find_stripping_share(plan: &ApiPlan, leaf: &Leaf, entrance: &Entrance) -> Opt
         return None;
     }
     if leaf.ways.is_empty() {
-        return Some(Share::Whole);
+        return Some(PathShare::Whole);
     }
     let only_keeps_slash = leaf
         .ways
         .iter()
         .all(|way| way.checks.is_empty() && way.target.as_slice() == plan.targets);
     // A shortcut would authenticate under another id.
-    (only_keeps_slash && plan.base.is_none()).then_some(Share::Remainder)
+    (only_keeps_slash && plan.base.is_none()).then_some(PathShare::Remainder)
 }
 
 /// Gives an internal leaf a public entrance, and returns the API that it needs beside it, if any. `front` has the certificates.
@@ -374,7 +374,7 @@ pub(in crate::model) fn publish(
     // The public copy for preflights would authenticate under another id.
     let is_rankable = !has_base || (needs.can_be_public && leaf.preflight.is_none());
     let share = if leaf.keeps_path {
-        Some(Share::Whole)
+        Some(PathShare::Whole)
     } else {
         find_stripping_share(plan, leaf, &entrance)
     };
@@ -404,9 +404,9 @@ pub(in crate::model) fn publish(
         // A public API diverts every request with a preflight's header, each time. So a copy is public, and the way back ends here.
         return Some(copy(Arc::clone(leaf)));
     }
-    let shortcut = (share == Share::Remainder).then(|| {
+    let shortcut = (share == PathShare::Remainder).then(|| {
         copy(Arc::new(Leaf {
-            share: Share::Shortcut,
+            share: PathShare::Shortcut,
             ways: Vec::new(),
             ..Leaf::clone(leaf)
         }))

@@ -195,7 +195,7 @@ fn choose_template(plan: &ApiPlan, kind: PathKind, role: &Role) -> Template {
         {
             root("a^/|".to_owned())
         }
-        Role::Leaf(leaf) if leaf.share == PathShare::Shortcut => (plan.path.clone(), r"/\b".to_owned()),
+        Role::Leaf(leaf) if leaf.share == PathShare::Shortcut => (plan.path.clone(), "/".to_owned()),
         Role::ClientGuard(_) => root("a^/".to_owned()),
         _ => match_path(&plan.path, kind),
     }

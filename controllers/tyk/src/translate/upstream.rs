@@ -9,7 +9,7 @@ use super::{
 };
 use crate::verdict::{
     ApiPlan, Target,
-    ranked::{Leaf, Transport},
+    ranked::{Leaf, PathShare, Transport},
 };
 
 /// Upstream URL for an unresolved backend (source: Backends). The name does not exist, so Tyk answers 500.
@@ -32,8 +32,10 @@ pub(super) fn upstream(plan: &ApiPlan) -> Map<String, Value> {
     } else {
         rewrite::upstream_path(plan)
     };
-    // Below the prefix `/`, the rest of every path begins with a slash. Tyk keeps a lone one only as the end of the upstream's path.
-    let keeps_slash = leaf.is_some() && plan.path == "/" && !path.is_empty();
+    // Below the prefix `/` and in a shortcut, the rest of every path begins with a slash. Tyk keeps a lone one only as the end of
+    // the upstream's path.
+    let keeps_slash =
+        leaf.is_some_and(|leaf| plan.path == "/" || leaf.share == PathShare::Shortcut) && !path.is_empty();
     let path = format!("{path}{}", if keeps_slash { "/" } else { "" });
     let url = |target: &Target| format_url(target, transport, &path);
     let mut targets: Vec<&Target> = plan.targets.iter().collect();

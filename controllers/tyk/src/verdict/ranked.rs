@@ -183,16 +183,16 @@ pub struct Leaf {
     pub sessions: Option<Arc<NewSessions>>,
 }
 
-/// Stripping loses the slash of `/prefix/`, and the rewrite that keeps it is dear. So a leaf with that rewrite may leave most
-/// requests to a *shortcut*, which is a copy without it.
+/// Stripping cannot tell `/prefix` from `/prefix/`, and the rewrite that can is dear. So a leaf with that rewrite may leave the
+/// paths with a slash to a *shortcut*, which is a copy without it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PathShare {
     /// The leaf has no shortcut.
     #[default]
     Whole,
-    /// The paths that go on with a slash and a letter, a digit or `_`.
+    /// The paths that go on with a slash.
     Shortcut,
-    /// The paths that the shortcut leaves. Behind a selector, this leaf still gets all of them.
+    /// The prefix alone. Behind a selector, this leaf still gets all paths.
     Remainder,
 }
 

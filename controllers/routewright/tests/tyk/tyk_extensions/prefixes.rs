@@ -10,7 +10,7 @@ use super::{
 };
 
 /// What follows the prefix in a request.
-const RESTS: [&str; 12] = [
+const RESTS: [&str; 14] = [
     "",
     "/",
     "?q=1",
@@ -21,6 +21,8 @@ const RESTS: [&str; 12] = [
     "/_x",
     "/.well-known/x",
     "/a%2Fb",
+    "/%61%2Fb",
+    "/%40a%3Bb",
     "/app/app",
     "/%C3%A4",
 ];
@@ -82,6 +84,9 @@ fn a_stripped_prefix_takes_one_api_and_another_prefix_keeps_its_slash() {
         site.apply([rewrite("/app", "/v2")]);
         assert_eq!(list_roles(site), ["leaf", "shortcut"]);
         expect_paths(site, "/v2", &[]);
+        // A prefix that clients may escape keeps its forwarder.
+        site.apply([rewrite("/a@b", "/v2")]);
+        assert_eq!(site.ask("GET h/a%40b/c%2Fd", &[]).echo()["target"], "/v2/c%2Fd");
     });
 }
 

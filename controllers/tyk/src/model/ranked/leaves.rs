@@ -348,8 +348,13 @@ fn find_stripping_share(plan: &ApiPlan, leaf: &Leaf, entrance: &Entrance) -> Opt
         .ways
         .iter()
         .all(|way| way.checks.is_empty() && way.target.as_slice() == plan.targets);
+    // Tyk decodes the whole path if it cannot strip the prefix as it was sent. Clients do not escape these characters.
+    let is_never_escaped = plan
+        .path
+        .chars()
+        .all(|c| c.is_ascii_alphanumeric() || "/-._".contains(c));
     // A shortcut would authenticate under another id.
-    (only_keeps_slash && plan.base.is_none()).then_some(PathShare::Remainder)
+    (only_keeps_slash && is_never_escaped && plan.base.is_none()).then_some(PathShare::Remainder)
 }
 
 /// Gives an internal leaf a public entrance, and returns the API that it needs beside it, if any. `front` has the certificates.

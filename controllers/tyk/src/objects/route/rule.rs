@@ -115,7 +115,7 @@ fn check_combination(rule: &Rule, matches: Field<'_>, backends: Field<'_>) {
         Some(PathRewrite::Prefix(_)) if refinements().any(|one| one.is_exact || one.regex.is_some()) => {
             matches.refuse("must hold a path of type PathPrefix in a rule with a ReplacePrefixMatch");
         }
-        Some(PathRewrite::Prefix(_)) if rule.matches.len() != 1 => matches.refuse(
+        Some(PathRewrite::Prefix(_)) if rule.matches.len() > 1 => matches.refuse(
             "must hold exactly one match in a rule with a ReplacePrefixMatch; write one rule for each prefix",
         ),
         // The listen path becomes part of the rewritten URL, where Tyk looks for groups.

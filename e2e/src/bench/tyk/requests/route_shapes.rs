@@ -265,8 +265,8 @@ impl Setup {
                     &[
                         build_row("prefix replaced"),
                         Row {
-                            rest: "/",
-                            ..build_row("prefix replaced, request for the prefix itself")
+                            rest: "",
+                            ..build_row("prefix replaced, request for the prefix alone")
                         },
                     ]
                 }

@@ -271,7 +271,8 @@ fn every_wrong_route_is_found() {
             ("exposure.spec", |s| {
                 set(s, "HTTPRoute", "blog-website", "/spec/rules/0/filters", json!([]))
             }),
-            ("exposure.spec", |s| {
+            // A route that is served gets another backend only after a probe, so the probe is what is missing.
+            ("exposure.probe", |s| {
                 set(
                     s,
                     "HTTPRoute",
@@ -289,7 +290,7 @@ fn every_wrong_route_is_found() {
                     json!("other"),
                 )
             }),
-            ("exposure.spec", |s| {
+            ("exposure.probe", |s| {
                 set(
                     s,
                     "GarageCluster",

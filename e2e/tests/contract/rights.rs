@@ -83,7 +83,13 @@ async fn without(s: &Scenario, off: Kind) -> Result<()> {
     stage.expose("off", &on.exposure(&[], json!({}))).await?;
     on.settled(&stage, "off").await?;
     stage.expose("off", &off.exposure(&[], json!({}))).await?;
-    stage.reason("off", reason).await?;
+    // And a site that moves to the kind that is off keeps its child, until it ends
+    let said = stage.reason("off", reason).await?;
+    assert!(
+        said["message"].as_str().unwrap().contains("goes on serving"),
+        "{said}"
+    );
+    stage.expose("off", &Value::Null).await?;
     stage.gone(on.name(), "off-website").await?;
     stage.expose("on", &Value::Null).await?;
     stage.gone(on.name(), "on-website").await?;

@@ -173,7 +173,12 @@
     tyk.managed.gatewayNamespaces: {set: [a, b], at: [GatewayClass/metadata/annotations], has: {routewright.dev/gateway-namespaces: "a,b"}}
     tyk.managed.replicas: {set: 5, at: [OperatorContext/spec/managed/replicas]}
     tyk.managed.otlpEndpoint: {set: "http://collector.obs:4318", at: [OperatorContext/spec/managed/telemetry/endpoint]}
-    tyk.managed.settings: {set: {serviceType: NodePort, replicas: 0}, at: [OperatorContext/spec/managed]}
+    tyk.managed.settings: {set: {serviceType: NodePort}, at: [OperatorContext/spec/managed]}
+
+# The default of tyk.managed.replicas does not hide a number in the settings.
+- base: {tyk: {managed: {enabled: true}}}
+  values:
+    tyk.managed.settings: {set: {replicas: 0}, at: [OperatorContext/spec/managed]}
 
 # Of these settings, only the misspelt ones are reported.
 - base: {tyk: {managed: {enabled: true}}}

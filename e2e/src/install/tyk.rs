@@ -111,6 +111,8 @@ pub struct Setup {
     pub is_quick: bool,
     /// The chart of `TYK_OSS_CHART`, if that is set, runs the Pods. They serve no HTTPS.
     pub prefers_chart: bool,
+    /// Tyk Gateway requests CPU time, as a managed one does. Without that, a busy API server leaves it none.
+    pub requests_cpu: bool,
 }
 
 /// A Tyk that runs.
@@ -164,7 +166,6 @@ impl Tyk {
         which: Which,
         setup: Setup,
     ) -> Result<Self> {
-        let extended = setup.has_extensions;
         let secret = random_token()?;
         let (images, own) = (which.clone(), which.clone());
         blocking(move || load(cluster, &images)).await?;
@@ -180,7 +181,7 @@ impl Tyk {
         let mut objects = match own {
             _ if chart.is_some() => Vec::new(),
             Which::Double => of_double(namespace, &secret, setup),
-            Which::Real { .. } => of_gateway(namespace, &secret, extended)?,
+            Which::Real { .. } => of_gateway(namespace, &secret, setup)?,
         };
         let port = |name: &str, port: u16, target: &str| {
             let target = chart.as_ref().map_or(json!(target), |_| json!(CONTROL));
@@ -450,7 +451,9 @@ fn of_double(namespace: &str, secret: &str, setup: Setup) -> Vec<Value> {
 
 /// One listener of the gateway is either plain or TLS: it is TLS here, and the other port is a byte-for-byte forward
 /// into it, so that both ports have the same APIs.
-fn of_gateway(namespace: &str, secret: &str, extended: bool) -> Result<Vec<Value>> {
+fn of_gateway(namespace: &str, secret: &str, setup: Setup) -> Result<Vec<Value>> {
+    let extended = setup.has_extensions;
+    let resources = setup.requests_cpu.then(|| json!({"requests": {"cpu": "100m"}}));
     let certificate = rcgen::generate_simple_self_signed(vec!["default.tyk.test".to_owned()])
         .map_err(|e| Error::other(format!("the gateway's own certificate: {e}")))?;
     let own_ports = json!({"ranges": [{"from": OWN_PORTS.start(), "to": OWN_PORTS.end()}]});
@@ -490,14 +493,14 @@ fn of_gateway(namespace: &str, secret: &str, extended: bool) -> Result<Vec<Value
         {"name": "redis", "image": image::REDIS, "imagePullPolicy": "Never", "securityContext": confined(),
          "args": ["--bind", "127.0.0.1", "--save", "", "--appendonly", "no", "--dir", "/tmp"]},
         {"name": "gateway", "image": image::TYK, "imagePullPolicy": "Never", "securityContext": confined(),
-         "args": ["--conf", "/config/tyk.json"], "workingDir": "/state",
+         "args": ["--conf", "/config/tyk.json"], "workingDir": "/state", "resources": resources,
          "env": [{"name": "TYK_GW_PIDFILELOCATION", "value": "/state/tyk.pid"}],
          "ports": [{"name": "https", "containerPort": 8443}],
          "readinessProbe": {"httpGet": {"path": "/hello", "port": "https", "scheme": "HTTPS"}, "periodSeconds": 1,
             "timeoutSeconds": PROBE_SECONDS},
          "volumeMounts": [mount("config", "/config"), mount("apps", "/apps"), mount("policies", "/policies"), mount("state", "/state")]},
         {"name": "plain", "image": image::ENVOY, "imagePullPolicy": "Never", "securityContext": confined(),
-         "args": ["-c", "/config/envoy.json", "--concurrency", "1", "--log-level", "warn"],
+         "args": ["-c", "/config/envoy.json", "--concurrency", "1", "--log-level", "warn"], "resources": resources,
          "ports": [{"name": "http", "containerPort": 8000}, {"name": "control", "containerPort": CONTROL}],
          "volumeMounts": [mount("config", "/config")]},
     ]);

@@ -183,6 +183,7 @@ pub(super) async fn measure_served(
 ) -> Result<Vec<Served>> {
     let setup = Setup {
         has_extensions: true,
+        requests_cpu: true,
         ..Setup::default()
     };
     let site = Installation::start(cluster, "served", which, setup).await?;

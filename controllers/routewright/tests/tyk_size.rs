@@ -297,7 +297,7 @@ async fn measure_start(burst: &mut Burst, routes: usize) -> usize {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_thousand_routes_come_in_five_reloads_and_take_little_memory() {
+async fn a_thousand_routes_come_in_four_reloads_and_take_little_memory() {
     let _alone = COUNTS.lock().await;
     let mut burst = Burst::begin().await;
     // when 1 000 routes are created within two seconds
@@ -320,8 +320,8 @@ async fn a_thousand_routes_come_in_five_reloads_and_take_little_memory() {
     );
     assert!(burst.tyk.loaded.lock().unwrap().is_empty());
     assert!(burst.server.list("HTTPRoute", "").is_empty());
-    // and the first process reloaded before its first read, for the first routes, and for three batches of the others
-    assert_eq!(created, 5);
+    // and the first process reloaded before its first read, for the first routes, and for two batches of the others
+    assert_eq!(created, 4);
     // and deletions did not wait for each other, yet shared their reloads
     assert!((3..=5).contains(&deleted), "{deleted} reloads");
     // The goal is half of 10 750.

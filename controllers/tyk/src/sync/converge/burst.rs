@@ -2,7 +2,7 @@
 //! Pure.
 
 use std::{
-    collections::{BTreeSet, HashMap},
+    collections::{BTreeSet, HashMap, HashSet},
     time::Duration,
 };
 
@@ -28,24 +28,67 @@ pub(super) struct Speed {
     pub(super) reload: Duration,
 }
 
-impl Speed {
+/// What waits in one line: the routes of a namespace, or its policies.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Queue {
+    namespace: String,
+    has_policies: bool,
+}
+
+impl Queue {
+    fn of(route: &Key) -> Self {
+        Self {
+            namespace: route.namespace.clone(),
+            has_policies: route.kind == KeyKind::PolicyOwner,
+        }
+    }
+}
+
+/// Sizes the batches of one member.
+#[derive(Default)]
+pub(super) struct Bound {
+    pub(super) speed: Speed,
+    /// The queues of which the last batch left something over.
+    backlog: HashSet<Queue>,
+}
+
+impl Bound {
+    /// Returns the routes of the next batch, or `None` if it takes all `entries`. Those are sorted by age.
+    pub(super) fn cut(
+        &mut self,
+        entries: &[&Entry],
+        observed: &Observed,
+        settings: &SyncSettings,
+        now: Instant,
+    ) -> Option<BTreeSet<Key>> {
+        let routes = entries.iter().map(|entry| entry.route());
+        let taken = cut(
+            entries,
+            observed,
+            self.count_writes(routes.clone(), settings),
+            now,
+        );
+        let left = routes.filter(|route| taken.as_ref().is_some_and(|taken| !taken.contains(route)));
+        self.backlog = left.map(Queue::of).collect();
+        taken
+    }
+
     /// Counts the writes that fit into one batch. They may take twice as long as a reload, so that slow reloads stay rare.
-    pub(super) fn count_writes(self, settings: &SyncSettings) -> usize {
-        let time = settings.batch_time.max(2 * self.reload);
-        let count = time.as_nanos().checked_div(self.per_write.as_nanos());
+    /// A batch that only continues a burst takes twice as many, because none of its queues waits for its first answer.
+    fn count_writes<'a>(&self, mut routes: impl Iterator<Item = &'a Key>, settings: &SyncSettings) -> usize {
+        let mut time = settings.batch_time.max(2 * self.speed.reload);
+        if routes.all(|route| self.backlog.contains(&Queue::of(route))) {
+            time *= 2;
+        }
+        let count = time.as_nanos().checked_div(self.speed.per_write.as_nanos());
         let count = count.and_then(|count| usize::try_from(count).ok());
         let limits = &settings.batch_writes;
         count.unwrap_or(usize::MAX).clamp(*limits.start(), *limits.end())
     }
 }
 
-/// Returns the routes of a batch with about `limit` writes, or `None` if it takes all `entries`. Those are sorted by age.
-pub(super) fn cut(
-    entries: &[&Entry],
-    observed: &Observed,
-    limit: usize,
-    now: Instant,
-) -> Option<BTreeSet<Key>> {
+/// Returns the routes of a batch with about `limit` writes, or `None` for all.
+fn cut(entries: &[&Entry], observed: &Observed, limit: usize, now: Instant) -> Option<BTreeSet<Key>> {
     let mut taken = take_turns(entries, limit, |entry| {
         diff(entry, observed, Purpose::Answer, now).writes.len()
     });
@@ -70,12 +113,11 @@ pub(super) fn cut(
 
 /// Takes entries until they have `limit` writes. Namespaces take turns, and so do the routes and the policies of each.
 fn take_turns(entries: &[&Entry], limit: usize, count_writes: impl Fn(&Entry) -> usize) -> BTreeSet<Key> {
-    let mut queued: HashMap<(&str, bool), usize> = HashMap::new();
+    let mut queued: HashMap<Queue, usize> = HashMap::new();
     let mut turns = Vec::new();
     for &entry in entries {
         let route = entry.route();
-        let queue = (route.namespace.as_str(), route.kind == KeyKind::PolicyOwner);
-        let ahead = queued.entry(queue).or_default();
+        let ahead = queued.entry(Queue::of(route)).or_default();
         if *ahead < limit {
             let writes = count_writes(entry);
             turns.push((*ahead, writes, route));
@@ -124,4 +166,26 @@ fn add_narrower(mut taken: BTreeSet<Key>, entries: &[&Entry]) -> BTreeSet<Key> {
     });
     taken.extend(narrower.map(|entry| entry.route().clone()));
     taken
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_batch_without_a_newcomer_is_long() {
+        let (shop, lab) = (Key::new("shop", "a"), Key::new("lab", "a"));
+        let mut bound = Bound {
+            speed: Speed {
+                per_write: Duration::from_millis(10),
+                reload: Duration::from_secs(1),
+            },
+            ..Bound::default()
+        };
+        let settings = SyncSettings::default();
+        assert_eq!(bound.count_writes([&shop].into_iter(), &settings), 200);
+        bound.backlog.insert(Queue::of(&shop));
+        assert_eq!(bound.count_writes([&shop].into_iter(), &settings), 400);
+        assert_eq!(bound.count_writes([&shop, &lab].into_iter(), &settings), 200);
+    }
 }

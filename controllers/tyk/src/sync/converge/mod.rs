@@ -198,7 +198,7 @@ impl Convergence {
         let (now, settings) = (Instant::now(), self.member.shared.settings());
         if let Some(per_write) = outcome.working.checked_div(outcome.writes) {
             let reload = outcome.reload;
-            self.pacing.speed = burst::Speed { per_write, reload };
+            self.pacing.bound.speed = burst::Speed { per_write, reload };
         }
         let mut repaired = Vec::new();
         let mut progress = self.member.progress();

@@ -5,11 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use tokio::time::Instant;
 
-use super::{
-    burst::{self, Speed},
-    holds::Holds,
-    partners,
-};
+use super::{burst::Bound, holds::Holds, partners};
 use crate::objects::Key;
 use crate::sync::{
     desired::{Desired, Entry},
@@ -37,7 +33,7 @@ struct Candidate<'a> {
 pub(super) struct Pacing {
     /// The last batch had documents about which calls fail.
     was_failing: bool,
-    pub(super) speed: Speed,
+    pub(super) bound: Bound,
 }
 
 /// Drops the routes that wait, and their partners.
@@ -102,8 +98,7 @@ impl Pacing {
             wake_at = next_limit;
             self.drop_waiting(member, &mut candidates, now);
             let entries: Vec<&Entry> = candidates.iter().map(|one| &**one.entry).collect();
-            let limit = self.speed.count_writes(settings);
-            if let Some(taken) = burst::cut(&entries, &member.shared.observed(), limit, now) {
+            if let Some(taken) = self.bound.cut(&entries, &member.shared.observed(), settings, now) {
                 candidates.retain(|one| taken.contains(one.entry.route()));
             }
         }

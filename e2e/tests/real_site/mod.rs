@@ -86,8 +86,12 @@ fn garage_2_2_serves_the_site_without_its_rules_and_renames_show_no_other_page()
     follow(&demo, &page[..rules]);
     demo.expect(
         "why garagebucket/demo/site",
-        false,
-        &["! Service demo/garage", "Next step: Use a certificate"],
+        true,
+        &[
+            "! Service demo/garage",
+            "Not checked from this machine",
+            "Next step: Use a certificate",
+        ],
     );
     patch(&demo, &json!({"website": {"fallbackDocument": "index.html"}}));
     demo.expect(

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use fake_apiserver::{ApiServer, ResourceDef, Schema};
+use fake_apiserver::{ApiServer, Fault, Matcher, ResourceDef, Schema, Times};
 use routewright::app::Options;
 use serde_json::{Value, json};
 
@@ -480,4 +480,49 @@ async fn a_gateway_goes_over_to_an_autoscaler_with_the_pods_that_it_has() {
             (json!(replicas), "True ".to_owned())
         );
     }
+}
+
+/// Makes the operator plan a new label for every object of the data plane, and returns while its first write is on the way.
+async fn begin_slow_reconcile(story: &mut Story) {
+    let first = Matcher::writes().resource("operatorcontexts").name("public-tyk");
+    let delay = Fault::Delay(Duration::from_secs(4));
+    story.server.fault(first, delay, Times::Count(1));
+    let labels = json!({"spec": {"infrastructure": {"labels": {"team": "shop"}}}});
+    story.edit("Gateway", "public", labels);
+    story.pass(Duration::from_secs(2)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_credential_that_changes_during_a_reconcile_stays_and_replaces_the_pods() {
+    let mut story = serving().await;
+    let read_pod = |story: &Story| {
+        story.get("Deployment", "public-tyk")["spec"]["template"]["metadata"]["annotations"].take()
+    };
+    let old = read_pod(&story);
+    begin_slow_reconcile(&mut story).await;
+    story.edit("Secret", "public-tyk", json!({"data": {"TYK_AUTH": "bmV3"}}));
+    story.pass(Duration::from_secs(10)).await;
+    let secret = story.get("Secret", "public-tyk");
+    assert_eq!(secret["metadata"]["labels"]["team"], "shop");
+    assert_eq!(secret["data"]["TYK_AUTH"], "bmV3");
+    assert_ne!(read_pod(&story), old);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_first_number_of_an_autoscaler_stays_although_it_comes_during_a_reconcile() {
+    let mut story = serving().await;
+    for replicas in [2, 0] {
+        let spec = json!({"spec": {"managed": {"replicas": replicas}}});
+        story.edit("OperatorContext", "tyk", spec);
+        story.settle().await;
+    }
+    begin_slow_reconcile(&mut story).await;
+    let scale = json!({"spec": {"replicas": 4}});
+    story
+        .server
+        .edit_as("autoscaler", "Deployment", "web", "public-tyk", scale);
+    story.pass(Duration::from_secs(10)).await;
+    let deployment = story.get("Deployment", "public-tyk");
+    assert_eq!(deployment["metadata"]["labels"]["team"], "shop");
+    assert_eq!(deployment["spec"]["replicas"], 4);
 }

@@ -9,7 +9,7 @@ use super::{
     metadata::{Names, REDIS_PORT, SharedMetadata, select_pods},
     redis::build_redis,
     redis_run::RedisRuns,
-    scale::{choose_replicas, set_replicas},
+    scale::set_replicas,
     service::build_service,
     workloads::build_tyk,
 };
@@ -45,15 +45,14 @@ impl Blueprint<'_> {
             json!({"spec": managed::build_context_spec(&names.tyk, settings.runs_scripts)}),
         );
         let control = build_inner_service(&names.tyk.name, "control", CONTROL_PORT);
+        let mut secret = of_tyk(SECRETS, self.credentials.build_body());
+        secret.options.keep = self.credentials.choose_keep();
         let mut plan = plan
             .with(keep_whole(context, &["/spec"]))
             .then()
             .with(shared.build_private_child(SERVICES, &names.control, control))
             .then()
-            .with(keep_whole(
-                of_tyk(SECRETS, self.credentials.build_body()),
-                &["/data"],
-            ))
+            .with(keep_whole(secret, &["/data"]))
             .then()
             .with(of_tyk(POLICIES, self.build_tyk_policy(names)))
             .then();
@@ -74,7 +73,7 @@ impl Blueprint<'_> {
                 ));
         }
         let tyk = of_tyk(DEPLOYMENTS, build_tyk(&shared, self.plane, &self.name_revision()));
-        let tyk = set_replicas(tyk, choose_replicas(settings.replicas, self.live_tyk));
+        let tyk = set_replicas(tyk, settings.replicas, self.live_tyk);
         let budget = json!({"spec": {
             "selector": {"matchLabels": select_pods(&names.tyk.name)},
             "maxUnavailable": 1,

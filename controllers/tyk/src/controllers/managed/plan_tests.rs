@@ -225,7 +225,9 @@ fn credentials_are_kept_once_stored_and_differ_by_gateway() {
     assert_ne!(new, choose(&seed, "other", None));
     let restarted = Seed::generate();
     assert_ne!(new, choose(&restarted, "uid", None));
-    assert_eq!(new, choose(&seed, "uid", Some(&stored("earlier", "YQ=="))));
+    let successor = choose(&seed, "uid", Some(&stored("earlier", "YQ==")));
+    assert_eq!(new.build_body(), successor.build_body());
+    assert!(new.choose_keep().is_some() && successor.choose_keep().is_none());
     let kept = choose(&restarted, "uid", Some(&stored("uid", "YQ==")));
     assert_eq!(kept.build_body()["data"]["TYK_AUTH"], "YQ==");
 }

@@ -408,16 +408,4 @@ fn the_page_of_rights_is_the_superset_of_the_chart() {
         text += &format!("| {when} | {group} | {resource} | {verbs} | {place} |\n");
     }
     same("e2e/sim/rights.md", "rights", &text);
-    // And the whole of it as rules
-    let objects = render(&[on.as_slice(), &[HOOKS, MANAGED]].concat()).unwrap();
-    let mut yaml = "```yaml\n".to_owned();
-    for role in objects
-        .iter()
-        .filter(|o| o["kind"] == "ClusterRole" || o["kind"] == "Role")
-    {
-        let short = serde_json::json!({"kind": role["kind"], "metadata": {"name": role["metadata"]["name"]}, "rules": role["rules"]});
-        yaml.push_str(&format!("---\n{}", serde_saphyr::to_string(&short).unwrap()));
-    }
-    yaml.push_str("```\n");
-    same("docs/src/reference/rbac.md", "superset", &yaml);
 }

@@ -320,7 +320,10 @@ fn crds_and_version_are_those_of_this_build() {
     assert_eq!(split(&text(&["crds"])), split(&committed));
     let version = text(&["version"]);
     assert!(version.starts_with(concat!("routewright ", env!("CARGO_PKG_VERSION"), "\n")));
-    assert!(version.contains("GarageBucket v1beta1"), "{version}");
+    for crd in routewright_crds::all().unwrap() {
+        let api = format!("{} {}", crd.spec.names.kind, crd.spec.versions[0].name);
+        assert!(version.contains(&api), "{api}: {version}");
+    }
     // And help speaks of every command and of flags with their variables
     let help = text(&["--help"]);
     assert!(

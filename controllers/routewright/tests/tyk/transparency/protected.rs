@@ -82,6 +82,7 @@ fn list_credentials(stage: &Stage, ids: &[String], key: &KeyPair) -> Vec<(&'stat
     let sign = |key: &KeyPair, claim: &str, value: Value| {
         let mut claims = json!({
             "iss": "https://login.example.com", "aud": "shop", "exp": 4_000_000_000_u64, "sub": "ada", "roles": ["buyer"],
+            "azp": "shop-web",
         });
         claims[claim] = value;
         sign_token(key, &claims)

@@ -86,6 +86,7 @@ fn the_page_about_tokens_admits_only_a_valid_token() {
     let sign = |key: &KeyPair, claim: &str, value: Value| {
         let mut claims = json!({"iss": "https://login.example.com", "aud": "shop", "exp": 4_000_000_000_u64});
         claims["sub"] = json!("ada");
+        claims["azp"] = json!("shop-web");
         claims[claim] = value;
         sign_token(key, &claims)
     };
@@ -117,6 +118,7 @@ fn the_page_about_tokens_admits_only_a_valid_token() {
                 "signed with another key" => Some(sign(&other_key, "sub", json!("ada"))),
                 "of another issuer" => Some(sign(&key, "iss", json!("https://other.example.com"))),
                 "for another audience" => Some(sign(&key, "aud", json!("bank"))),
+                "of another client" => Some(sign(&key, "azp", json!("other"))),
                 other => panic!("no token is {other}"),
             });
             assert_eq!(answer.status.to_string(), cells[1][0], "{row}: {}", answer.body);

@@ -66,7 +66,8 @@ impl Issuer {
     }
 
     pub(super) fn sign(&self, more: &str) -> String {
-        let mut claims = yaml("{iss: 'https://login.example.com', aud: shop, sub: ada, exp: 4000000000}");
+        let mut claims =
+            yaml("{iss: 'https://login.example.com', aud: shop, azp: shop-web, sub: ada, exp: 4000000000}");
         claims
             .as_object_mut()
             .unwrap()

@@ -117,7 +117,7 @@ async fn the_guide_for_an_existing_tyk_and_the_page_about_authentication_work() 
             panic!("the page has too few steps");
         };
         assert!(uninstall.mentions("helm uninstall"), "{uninstall:?}");
-        let authentication = steps::parse(&read("authentication.md"));
+        let authentication = steps::parse(&read("definitions.md"));
         let checks = [
             Step::of_command(
                 r"kubectl -n shop get httproute shop -o jsonpath='{.metadata.annotations.routewright\.dev/tyk-apis}'",

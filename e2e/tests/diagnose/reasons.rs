@@ -12,6 +12,8 @@ use serde_json::{Value, json};
 use crate::diagnose::{User, apply, causes::Site};
 
 /// A condition's type, status and reason.
+const GARAGE: &str = "reference/garage-conditions.md";
+
 type Row = [String; 3];
 
 /// Returns the cells of the table rows between two marks of a page.
@@ -50,7 +52,7 @@ fn list_ready_rows(page: &str, mark: &str) -> Vec<Row> {
 }
 
 fn list_exposure_rows() -> Vec<Row> {
-    let rows = read_table("exposure.md", "## The condition `WebsiteExposed`", "\n#").into_iter();
+    let rows = read_table(GARAGE, "## The condition `WebsiteExposed`", "\n#").into_iter();
     let failures = rows.filter(|row| row[0] == "False");
     failures
         .map(|row| ["WebsiteExposed", "False", &row[1]].map(str::to_owned))
@@ -59,7 +61,6 @@ fn list_exposure_rows() -> Vec<Row> {
 
 /// Checks that `why` names each reason with its message and a next step.
 pub(crate) fn show_every_reason(admin: &User, site: &Site<'_>) -> Result<()> {
-    const GARAGE: &str = "reference/garage-conditions.md";
     let listeners = json!([{"name": "extra", "protocol": "HTTP", "port": 80}]);
     let set = json!({"parentRef": {"name": "public"}, "listeners": listeners});
     let key = json!({"clusterRef": {"name": "garage"}});
@@ -81,7 +82,7 @@ pub(crate) fn show_every_reason(admin: &User, site: &Site<'_>) -> Result<()> {
         ("garagecluster/garage", "", list_ready_rows(GARAGE, "handle")),
         ("garagebucket/docs", "", list_ready_rows(GARAGE, "bucket")),
         ("garagebucket/docs", "", list_exposure_rows()),
-        ("garagekey/author", "", list_ready_rows("how-to/keys.md", "key")),
+        ("garagekey/author", "", list_ready_rows(GARAGE, "key")),
     ] {
         let live = read_object(admin, site.ns, object)?;
         let write = |status: &Value| {

@@ -76,7 +76,7 @@ async fn each_mistake_keeps_serving_or_closes() {
 
 #[test]
 fn the_manual_has_the_table() {
-    let (rows, file) = (list_rows(), repository().join("docs/src/troubleshooting.md"));
+    let (rows, file) = (list_rows(), repository().join("e2e/tests/mistakes/README.md"));
     let page = std::fs::read_to_string(&file).unwrap();
     let (head, rest) = page.split_once("<!-- mistakes:begin -->\n").unwrap();
     let (_, tail) = rest.split_once("<!-- mistakes:end -->").unwrap();

@@ -84,8 +84,10 @@ impl Browser {
 
 /// Applies the manifests below a heading of the page, with the addresses of the platform, and uploads files to their bucket.
 async fn cook(platform: &Platform, heading: &str, bucket: &str, files: &[(&str, &str)]) {
-    let page = std::fs::read_to_string(repository().join("docs/src/how-to/https-site.md")).unwrap();
-    let section = page.split_once(&format!("### {heading}\n")).unwrap().1;
+    let page = ["https-site.md", "private-site.md"]
+        .map(|name| std::fs::read_to_string(repository().join("docs/src/how-to").join(name)).unwrap())
+        .concat();
+    let section = page.split_once(&format!("# {heading}\n")).unwrap().1;
     let manifests = section.split("```").nth(1).unwrap().strip_prefix("yaml").unwrap();
     let backend = format!("name: loopback, port: {}", platform.garage.address(WEB).port());
     let manifests = manifests

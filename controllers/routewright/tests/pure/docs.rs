@@ -49,7 +49,7 @@ fn words_in_column(text: &str, index: usize) -> BTreeSet<String> {
 #[test]
 fn every_reason_is_explained_and_no_other() {
     // given the table of reasons
-    let text = page("docs/src/exposure.md");
+    let text = page("docs/src/reference/garage-conditions.md");
     let table = between(&text, &format!("## The condition `{CONDITION}`"), "\n#");
     // then it holds exactly the reasons of the program
     let explained = words_in_column(table, 1);
@@ -85,7 +85,7 @@ fn every_reason_of_buckets_and_handles_is_explained_and_no_other() {
 #[test]
 fn every_call_of_the_admin_api_is_in_the_table_of_scopes() {
     use routewright_garage::admin::Call;
-    let text = page("docs/src/how-to/buckets-and-credentials.md");
+    let text = page("docs/src/reference/garage.md");
     let table = between(&text, "<!-- calls:begin -->\n", "<!-- calls:end -->");
     let rows = Call::ALL.map(|call| format!("| `{call}` | {} |\n", call.purpose()));
     assert_eq!(
@@ -93,7 +93,8 @@ fn every_call_of_the_admin_api_is_in_the_table_of_scopes() {
         format!("| call | needed for |\n|---|---|\n{}", rows.concat())
     );
     let scope = Call::ALL.map(Call::as_str).join(",");
-    assert!(text.contains(&format!("--scope {scope}\n")), "{scope}");
+    let guide = page("docs/src/how-to/buckets-and-credentials.md");
+    assert!(guide.contains(&format!("--scope {scope}\n")), "{scope}");
 }
 
 /// The rows between `<!-- name:begin -->` and `<!-- name:end -->` as their first columns in backticks or plain.
@@ -299,8 +300,8 @@ fn every_event_is_explained_and_no_other() {
         "found only {published:?}: the test looks for the wrong text"
     );
     // when they are compared with the table
-    let text = page("docs/src/exposure.md");
-    let explained = words_in_column(between(&text, "### Events", "\n#"), 0);
+    let text = page("docs/src/reference/garage-conditions.md");
+    let explained = words_in_column(between(&text, "### Events", "\nA transient"), 0);
     // then they are the same
     assert_eq!(explained, published);
 }

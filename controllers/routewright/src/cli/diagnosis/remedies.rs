@@ -406,8 +406,6 @@ mod tests {
 
     const TYK: &str = include_str!("../../../../../docs/src/tyk/conditions.md");
     const GARAGE: &str = include_str!("../../../../../docs/src/reference/garage-conditions.md");
-    const KEYS: &str = include_str!("../../../../../docs/src/how-to/keys.md");
-    const EXPOSURE: &str = include_str!("../../../../../docs/src/exposure.md");
 
     /// Returns the cells of the table rows between two marks.
     fn read_rows<'a>(page: &'a str, begin: &str, end: &str) -> Vec<Vec<&'a str>> {
@@ -461,7 +459,7 @@ mod tests {
         // The first row of these tables is the healthy one.
         for (page, mark, table) in [
             (GARAGE, "bucket-reasons:begin", "GarageBucket"),
-            (KEYS, "key-reasons:begin", "GarageKey"),
+            (GARAGE, "key-reasons:begin", "GarageKey"),
             (GARAGE, "handle-reasons:begin", "GarageCluster"),
         ] {
             reasons.extend(
@@ -471,7 +469,7 @@ mod tests {
                     .map(|row| (table, row[0])),
             );
         }
-        let exposure = read_rows(EXPOSURE, "## The condition `WebsiteExposed`", "\n#");
+        let exposure = read_rows(GARAGE, "## The condition `WebsiteExposed`", "\n#");
         reasons.extend(
             exposure
                 .iter()

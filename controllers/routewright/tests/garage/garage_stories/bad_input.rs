@@ -1,5 +1,5 @@
 //! Faults in a spec or around it, and their effects for the user: condition, event, phase, and how often it is looked at
-//! again. One row each; the same rows stand in docs/src/reference/garage-conditions.md
+//! again. One row each; the same rows stand in `bad_input.md`
 //! (`UPDATE_DOCS=1 cargo test -p routewright --test garage garage_stories::bad_input` writes them).
 
 use std::time::Duration;
@@ -605,7 +605,7 @@ async fn every_fault_of_a_handle_has_its_condition_event_and_interval() {
 fn the_docs_have_the_same_rows() {
     let path = concat!(
         env!("CARGO_MANIFEST_DIR"),
-        "/../../docs/src/reference/garage-conditions.md"
+        "/tests/garage/garage_stories/bad_input.md"
     );
     let text = std::fs::read_to_string(path).unwrap();
     let mut table = "\n| what is wrong | `Ready` is False with | event | phase | looked at again |\n|---|---|---|---|---|\n".to_owned();

@@ -1127,7 +1127,7 @@ async fn a_paused_key_changes_neither_garage_nor_its_secret_and_its_deletion_wai
 #[test]
 fn every_reason_of_keys_is_explained_and_played() {
     let (page, stories) = (
-        include_str!("../../../../../docs/src/how-to/keys.md"),
+        include_str!("../../../../../docs/src/reference/garage-conditions.md"),
         concat!(include_str!("keys.rs"), include_str!("keys/doubt.rs")),
     );
     let table = page.split("<!-- key-reasons:").nth(1).unwrap();

@@ -392,12 +392,12 @@ fn samples_come_to_a_route_with_authentication() {
         Some(&10.into())
     );
     // and the page shows the file as it is
-    let page = fs::read_to_string(folder.join("../../docs/src/tyk/authentication.md")).unwrap();
+    let page = fs::read_to_string(folder.join("../../docs/src/tyk/definitions.md")).unwrap();
     let file = fs::read_to_string(folder.join("authentication.yaml")).unwrap();
     let objects = &file[file.find("apiVersion").unwrap()..];
     assert!(
         page.contains(objects),
-        "docs/src/tyk/authentication.md shows another definition than the sample"
+        "docs/src/tyk/definitions.md shows another definition than the sample"
     );
 }
 

@@ -26,7 +26,7 @@ pub(super) struct Slip {
 /// Lists the documents with authentication that the manual prints, by themselves or in a ConfigMap.
 pub(super) fn list_documents() -> Vec<Value> {
     let mut found = Vec::new();
-    for name in ["authentication", "documents"] {
+    for name in ["definitions", "documents"] {
         let path = format!("{}/../../docs/src/tyk/{name}.md", env!("CARGO_MANIFEST_DIR"));
         let page = std::fs::read_to_string(path).unwrap();
         let blocks = page.split("```yaml\n").skip(1);

@@ -92,15 +92,15 @@ pub(crate) fn furnish(site: &mut Site, has_ports: bool) -> u16 {
 #[test]
 fn every_task_page_does_what_its_table_says() {
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
-    for heading in [
-        "Change headers",
-        "Rewrite and redirect",
-        "Release a canary",
-        "Allow requests from other origins (CORS)",
-        "Limit the time of a request",
-        "Serve HTTPS, and redirect from HTTP",
+    for (name, heading) in [
+        ("routes", "Change headers"),
+        ("routes", "Rewrite and redirect"),
+        ("routes", "Release a canary"),
+        ("routes", "Allow requests from other origins (CORS)"),
+        ("routes", "Limit the time of a request"),
+        ("enable-extensions", "Redirect on a Tyk of your own"),
     ] {
-        let page = read_section("routes", heading);
+        let page = read_section(name, heading);
         let (_, named) = page.split_once("Extensions: ").unwrap();
         let extensions = if named.starts_with("none") {
             ""

@@ -72,7 +72,7 @@ fn the_manifests_of_the_pages_about_tokens_and_rate_limits_are_accepted() {
     for heading in ["Verify JSON Web Tokens", "Limit the rate of requests"] {
         on_each_gateway("", |site| {
             furnish(site, false);
-            apply_manifests(site, &read_section("authentication", heading));
+            apply_manifests(site, &read_section("definitions", heading));
         });
     }
 }
@@ -81,7 +81,7 @@ fn the_manifests_of_the_pages_about_tokens_and_rate_limits_are_accepted() {
 #[ignore = "needs a Tyk Gateway"]
 fn the_page_about_tokens_admits_only_a_valid_token() {
     let [key, other_key] = [(); 2].map(|()| KeyPair::generate_for(&PKCS_RSA_SHA256).unwrap());
-    let page = read_section("authentication", "Verify JSON Web Tokens")
+    let page = read_section("definitions", "Verify JSON Web Tokens")
         .replace("https://login.example.com/keys", &publish_key(&key));
     let sign = |key: &KeyPair, claim: &str, value: Value| {
         let mut claims = json!({"iss": "https://login.example.com", "aud": "shop", "exp": 4_000_000_000_u64});
@@ -129,7 +129,7 @@ fn the_page_about_tokens_admits_only_a_valid_token() {
 #[test]
 #[ignore = "needs a Tyk Gateway"]
 fn the_page_about_rate_limits_counts_each_api_by_itself() {
-    let page = read_section("authentication", "Limit the rate of requests");
+    let page = read_section("definitions", "Limit the rate of requests");
     on_a_real_gateway("", |site| {
         furnish(site, false);
         apply_manifests(site, &page);
@@ -217,7 +217,7 @@ fn a_service_that_speaks_websocket_gets_the_handshake_of_firefox() {
 
 #[test]
 fn the_page_about_websockets_upgrades_a_connection() {
-    let page = read_section("routes", "Serve WebSockets");
+    let page = read_section("limits-reference", "WebSockets");
     let chat = start_chat();
     on_each_gateway("header-match", |site| {
         furnish(site, false);

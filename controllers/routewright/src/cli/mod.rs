@@ -6,6 +6,7 @@ pub mod collect;
 pub mod connect;
 pub mod crds;
 pub mod diagnosis;
+mod examples;
 mod failure;
 pub mod graph;
 pub mod logging;
@@ -32,6 +33,7 @@ pub use failure::Failure;
     name = "routewright",
     version,
     about,
+    after_help = "COMMAND --help shows examples. The manual is in docs/src of the repository.",
     propagate_version = true,
     disable_help_subcommand = true
 )]
@@ -106,7 +108,7 @@ fn build_command() -> clap::Command {
     Cli::command()
         .bin_name(plugin::program_name())
         .mut_subcommands(|command| {
-            command.mut_args(|flag| {
+            examples::add_examples(command, plugin::program_name()).mut_args(|flag| {
                 let value = flag.get_env().and_then(std::env::var_os);
                 match value.is_some_and(|value| value.is_empty()) {
                     true => flag.env(clap::builder::Resettable::Reset),

@@ -164,12 +164,7 @@ pub fn answer(found: Vec<Found>, settings: &Settings) -> Result<Answer, Vec<Stri
     answer.notes.extend(input.buckets.review_grants());
     answer.events.sort();
     answer.missing.sort();
-    for (kind, count) in &input.unhandled {
-        let objects = if *count == 1 { "object" } else { "objects" };
-        input
-            .notes
-            .push(format!("{kind} is not handled: {count} {objects} passed over"));
-    }
+    input.note_unhandled();
     let mut seen = BTreeSet::new();
     input.notes.retain(|note| seen.insert(note.clone()));
     answer.notes.append(&mut input.notes);
@@ -379,7 +374,7 @@ impl Answer {
                     self.rejected = true;
                 } else {
                     self.notes.push(format!(
-                        "Gateway {key} is left to the controller of its class {:?}",
+                        "Gateway {key} is left to the controller of its class {:?}; {CLASS_ADVICE}",
                         gateway.class
                     ));
                 }
@@ -521,12 +516,14 @@ fn is_refusing(parent: &ParentVerdict) -> bool {
     !is("Accepted", "True") || is("PartiallyInvalid", "True")
 }
 
+const CLASS_ADVICE: &str = "to let Routewright run Tyk, set the Gateway's gatewayClassName to tyk-managed";
+
 /// Returns the remedy for a missing object.
 fn describe_remedy(kind: Kind, key: &Key, settings: &Settings) -> String {
     let what = match kind {
         Kind::GatewayClass => format!(
             "its Gateways and their routes are not judged: add it, with spec.controllerName {:?} and a parametersRef to \
-             an OperatorContext",
+             an OperatorContext; or, {CLASS_ADVICE}",
             settings.controller_name
         ),
         Kind::Gateway | Kind::ListenerSet => {

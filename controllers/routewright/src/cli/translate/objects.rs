@@ -63,6 +63,21 @@ impl Input {
         }
     }
 
+    /// Adds a note for each kind that the operator does not read.
+    pub(super) fn note_unhandled(&mut self) {
+        for (kind, count) in &self.unhandled {
+            let objects = if *count == 1 { "object" } else { "objects" };
+            let mut note = format!("{kind} is not handled: {count} {objects} passed over");
+            if kind == "networking.k8s.io/v1 Ingress" {
+                note.push_str(
+                    "; convert an Ingress with `ingress2gateway print`, which drops its login: \
+                     see \"Migrate from ingress-nginx\" in the manual",
+                );
+            }
+            self.notes.push(note);
+        }
+    }
+
     fn record_other_route(&mut self, route: &Value) {
         let namespace = route.text_or("metadata.namespace", "default");
         let parents = route.items("spec.parentRefs").iter();

@@ -3,6 +3,7 @@
 //! `UPDATE_GOLDEN=1 cargo test -p routewright --test pure translate` writes them anew.
 
 mod managed;
+mod newcomers;
 mod recommended;
 mod saved;
 

@@ -7,9 +7,10 @@ ARG BUILD_IMAGE=default-build
 ARG BASE_IMAGE=default-base
 
 # The defaults are pinned by the digest of their multi-platform index. Dependabot updates only FROM lines.
+# The builder keeps an older Debian than the base, because its glibc is the oldest that the released archives run on.
 FROM rust:1.95-bookworm@sha256:6258907abe69656e41cd992e0b705cdcfabcbbe3db374f92ed2d47121282d4a1 AS default-build
 # glibc, certification authorities, /tmp and the user nonroot; no shell and no package manager.
-FROM gcr.io/distroless/cc-debian12:nonroot@sha256:9dac0a79194e45a7da0158a9c6da57b217585af0786db3845d1f0ec1a0dd182f AS default-base
+FROM gcr.io/distroless/cc-debian13:nonroot@sha256:83b9b50586253821cf63ffcec87d3d94265a093ad30da232039af962dd8f4edf AS default-base
 
 FROM ${BUILD_IMAGE} AS build
 ARG TARGETPLATFORM

@@ -1099,3 +1099,41 @@ fn alerts_and_dashboard_ask_for_metrics_that_there_are() {
         assert!(alert["labels"]["severity"].is_string(), "{alert}");
     }
 }
+
+#[test]
+#[ignore = "needs Helm"]
+fn the_commands_of_the_readme_and_the_notes_enable_buckets_and_the_notes_warn_without_them() {
+    let chart = chart();
+    let folder = chart.display().to_string();
+    let notes = |values: &str| {
+        let helm = Tools::open().unwrap().program(Part::Helm, "helm").unwrap();
+        let mut command = sh::command(
+            helm,
+            ["install", "rw", &folder, "--dry-run=client", "--set", values],
+        );
+        command.env("KUBECONFIG", "/nowhere");
+        let output = sh::run(command).unwrap();
+        output.split_once("\nNOTES:").unwrap().1.to_owned()
+    };
+    let last_values = |text: &str| {
+        let command = text
+            .lines()
+            .find(|line| line.starts_with("  ") && line.contains("--set "));
+        command.unwrap().rsplit_once("--set ").unwrap().1.to_owned()
+    };
+    let warning = "WARNING: garageBuckets.enabled is off";
+    let readme = std::fs::read_to_string(chart.join("README.md")).unwrap();
+    for advice in [readme, notes("replicaCount=1")] {
+        let said = notes(&last_values(&advice));
+        assert!(
+            said.contains("Ingress: on") && said.contains("buckets in Garage: on"),
+            "{said}"
+        );
+        assert!(!said.contains(warning), "{said}");
+    }
+    for values in ["ingress.enabled=true", "gatewayAPI.enabled=true"] {
+        let said = notes(values);
+        assert!(said.contains(warning), "{said}");
+        assert_eq!(last_values(&said), "garageBuckets.enabled=true");
+    }
+}

@@ -40,11 +40,7 @@ enum What {
     /// `test` runs every part, `test unit fake-api` these two, and `test unit NAME` such tests of that part. `test NAME` runs the
     /// scenarios with that part of a name, or of the module e2e/tests/NAME. The last lines are `PART: N passed, N failed, N
     /// skipped`; the exit code is 0 only if every part ran, passed something and failed nothing.
-    Test {
-        /// Parts, which docs/src/testing.md lists; what follows goes to the test programs, e.g. a part of a test's name.
-        #[arg(value_name = "PART", trailing_var_arg = true, allow_hyphen_values = true)]
-        words: Vec<String>,
-    },
+    Test(suite::Arguments),
     /// List the scenarios, each with the parts of the suite that run it.
     Scenarios,
     /// The main job on a cluster of its own: a request that fails, then comes back through an Ingress and an HTTPRoute.
@@ -184,11 +180,12 @@ fn main() -> ExitCode {
 }
 
 fn run(cli: Cli) -> Result<ExitCode> {
-    match cli.command.unwrap_or(What::Test {
+    match cli.command.unwrap_or(What::Test(suite::Arguments {
         words: vec!["cluster".to_owned()],
-    }) {
-        What::Test { words } => {
-            let passed = suite::run(&words);
+        ..suite::Arguments::default()
+    })) {
+        What::Test(arguments) => {
+            let passed = suite::run(&arguments);
             return Ok(if passed {
                 ExitCode::SUCCESS
             } else {

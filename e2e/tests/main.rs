@@ -21,6 +21,7 @@ mod disturbed;
 mod exposure;
 mod garage_nodes;
 mod garage_operator;
+mod installed;
 mod mistakes;
 mod neighbours;
 mod node;

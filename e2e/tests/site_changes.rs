@@ -9,11 +9,10 @@ use routewright_e2e::base::net;
 use routewright_e2e::install::garage::WEB;
 use routewright_e2e::install::neighbours::{NAMESPACE, Platform, ROOT_DOMAIN};
 use routewright_e2e::install::traefik;
+use routewright_e2e::tools::released::Released;
 use serde_json::{Value, json};
 
 use crate::contests::{End, apply, furnish, until};
-use crate::tyk_rollback::RELEASED;
-use crate::tyk_week::build_previous;
 
 fn expose(platform: &Platform, mut exposure: Value) {
     exposure["backendRef"] = json!({"name": "loopback", "port": platform.garage.address(WEB).port()});
@@ -130,7 +129,7 @@ async fn a_switch_with_a_typo_loses_no_request_and_ends_with_its_correction() {
 #[tokio::test]
 #[ignore = "needs micromamba or pip, and builds the last release"]
 async fn a_rollback_does_not_open_a_private_site() {
-    let released = build_previous(RELEASED).unwrap().join("target/debug/routewright");
+    let released = Released::last().unwrap().program;
     let mut platform = Platform::start().await.unwrap();
     furnish(&platform);
     platform.start_operator().unwrap();
@@ -147,14 +146,28 @@ async fn a_rollback_does_not_open_a_private_site() {
     let tyk = platform.tyk.public;
     await_status(tyk, 401);
 
-    // The release answers 500 for a filter that it does not know.
+    // The condition for a new generation shows that the running operator has looked at the site.
+    let edit = |platform: &Platform, page: &str| {
+        let patch = json!({"spec": {"website": {"errorDocument": page}}}).to_string();
+        let words = [
+            "-n",
+            NAMESPACE,
+            "patch",
+            "gb",
+            "site",
+            "--type=merge",
+            "-p",
+            &patch,
+        ];
+        platform.plane.kubectl(&words).unwrap();
+        await_condition(platform, "\"Exposed\"");
+        await_status(tyk, 401);
+    };
     let counts = count_during(tyk, || {
         platform.start_release(&released).unwrap();
-        await_condition(&platform, "is not this bucket's");
-        await_status(tyk, 500);
+        edit(&platform, "rolled-back.html");
         platform.start_operator().unwrap();
-        await_condition(&platform, "\"Exposed\"");
-        await_status(tyk, 401);
+        edit(&platform, "upgraded.html");
     });
     assert!(!counts.contains_key(&200), "{counts:?}");
 }

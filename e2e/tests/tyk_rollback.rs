@@ -3,8 +3,6 @@
 
 mod hosts;
 
-use std::path::PathBuf;
-
 use futures::FutureExt as _;
 use routewright_e2e::Result;
 use routewright_e2e::backend::keeper::Options;
@@ -12,16 +10,14 @@ use routewright_e2e::install::tyk::Which;
 use routewright_e2e::install::tyk_managed::load_images;
 use routewright_e2e::scenario::context::scenario_alone;
 use routewright_e2e::scenario::stage::Stage;
+use routewright_e2e::tools::released::Released;
 use serde_json::{Value, json};
 
 use self::hosts::Hosts;
 use crate::chart::release::{Release, blocking};
 use crate::tyk_managed::traffic::{HOST, Visitor};
 use crate::tyk_managed::{Site, route};
-use crate::tyk_week::{build_previous, load_previous, play, publish};
-
-/// The last release.
-pub(crate) const RELEASED: &str = "af57f84b";
+use crate::tyk_week::{load_previous, play, publish};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs a cluster and a Tyk Gateway"]
@@ -32,7 +28,7 @@ async fn no_request_fails_from_this_chart() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs a cluster and a Tyk Gateway"]
 async fn no_request_fails_from_the_released_chart() {
-    let released = blocking(|| build_previous(RELEASED)).await.unwrap();
+    let released = blocking(Released::last).await.unwrap();
     go_back_and_forth(
         "no_request_fails_from_the_released_chart",
         "rw-back-old",
@@ -42,7 +38,7 @@ async fn no_request_fails_from_the_released_chart() {
 }
 
 /// `source` has the chart and the operator of revision 1, unless those are the ones of this checkout.
-async fn go_back_and_forth(name: &'static str, cluster: &'static str, source: Option<PathBuf>) {
+async fn go_back_and_forth(name: &'static str, cluster: &'static str, source: Option<Released>) {
     scenario_alone(name, Options::named(cluster), async |s| {
         // Given a Gateway of revision 1
         let cluster = s.cluster;
@@ -62,7 +58,7 @@ async fn go_back_and_forth(name: &'static str, cluster: &'static str, source: Op
         let mut first = site.release.clone();
         if let Some(source) = &source {
             load_previous(cluster, source).await?;
-            first = first.of(&source.join("charts/routewright"), "previous");
+            first = first.of(&source.chart, "previous");
         }
         first.install(site.values.clone()).await?;
         let hooks = first.helm(&["get", "hooks", "routewright"]).await?;

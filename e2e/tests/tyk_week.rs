@@ -2,17 +2,16 @@
 //! WebSockets and gRPC run throughout, each request on a new connection, and none may fail.
 
 use std::net::IpAddr;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use routewright_e2e::backend::keeper::Options;
-use routewright_e2e::base::env::repository;
 use routewright_e2e::base::sh::{self, say};
 use routewright_e2e::base::wait;
 use routewright_e2e::install::tyk::Which;
 use routewright_e2e::install::tyk_managed::load_images;
 use routewright_e2e::scenario::context::scenario_alone;
 use routewright_e2e::scenario::stage::Stage;
+use routewright_e2e::tools::released::Released;
 use routewright_e2e::tools::{Part, image, programs::binary};
 use routewright_e2e::{Cluster, Result};
 use serde_json::{Value, json};
@@ -21,8 +20,6 @@ use crate::chart::release::{Release, SOON, blocking};
 use crate::tyk_managed::traffic::{CALL_HOST, HOST, Protocol, Visitor};
 use crate::tyk_managed::{Site, gateway, plain, route, secure};
 
-/// The last release.
-const PREVIOUS: &str = "54a45a7d";
 /// Longer than Tyk caches a certificate of its store.
 const OUTAGE: Duration = Duration::from_secs(360);
 const PROTOCOLS: [Protocol; 4] = [
@@ -40,7 +37,7 @@ async fn no_connection_to_a_healthy_pod_fails() {
         workers: 2,
         ..Options::named("rw-week")
     };
-    let previous = blocking(|| build_previous(PREVIOUS)).await.unwrap();
+    let previous = blocking(Released::last).await.unwrap();
     scenario_alone("no_connection_to_a_healthy_pod_fails", options, async |s| {
         // Given a Gateway of the last release
         let cluster = s.cluster;
@@ -57,7 +54,7 @@ async fn no_connection_to_a_healthy_pod_fails() {
             values: json!({"tyk": tyk, "nodeSelector": {CONTROL_PLANE: ""}, "tolerations": [{"key": CONTROL_PLANE}]}),
         };
         load_previous(cluster, &previous).await?;
-        let old = site.release.of(&previous.join("charts/routewright"), "previous");
+        let old = site.release.of(&previous.chart, "previous");
         old.install(site.values.clone()).await?;
         let made = [(); 3].map(|()| rcgen::generate_simple_self_signed([HOST.to_owned()]).unwrap());
         let pems = made.each_ref().map(|one| one.cert.pem());
@@ -98,7 +95,6 @@ async fn no_connection_to_a_healthy_pod_fails() {
             cluster.kind()?.stop_node(&lost)?;
             site.wait_for_programmed("public", Some("public-tyk-redis")).await?;
             expect_diagnosis(&site, "public-tyk-redis")?;
-            // A Valkey of the last release keeps its template, and so leaves a lost node only after five minutes.
             site.kubectl("rollout status deploy/public-tyk-redis --timeout=600s")?;
             site.wait_for_programmed("public", None).await.map(drop)
         })
@@ -130,20 +126,9 @@ pub(crate) async fn play(
     Ok(())
 }
 
-/// Builds the operator of a release from the history of this checkout, once. Returns its source folder.
-pub(crate) fn build_previous(commit: &str) -> Result<PathBuf> {
-    let folder = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(commit);
-    let script = r#"[ -x "$1/target/debug/routewright" ] && exit
-        mkdir -p "$1" && git archive "$2" | tar -x -C "$1" && cd "$1" &&
-        cargo build --locked --quiet --target-dir target --config profile.dev.debug=false --bin routewright -p routewright"#;
-    let mut build = sh::command("sh", ["-c", script, "sh", folder.to_str().unwrap(), commit]);
-    build.current_dir(repository());
-    sh::run(build).map(|_| folder)
-}
-
-pub(crate) async fn load_previous(cluster: &'static Cluster, source: &std::path::Path) -> Result<()> {
+pub(crate) async fn load_previous(cluster: &'static Cluster, released: &Released) -> Result<()> {
     let name = "routewright.test/routewright:previous";
-    let program = source.join("target/debug/routewright");
+    let program = released.program.clone();
     let archive = cluster.scratch().join("previous.tar");
     let load = blocking(move || {
         image::of_operator(&program, name, &archive)?;

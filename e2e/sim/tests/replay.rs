@@ -45,6 +45,33 @@ fn difference<'a>(
     }
 }
 
+/// The part `histories` plays only these, on every commit. Each pair must make the oracle judge the subject of its family.
+#[test]
+#[ignore = "needs minutes without optimisation"]
+fn two_histories_of_each_family_break_no_rule() {
+    use routewright_sim::{fleet, keys, protection};
+    for (first, subjects) in [
+        (1, &["exposure.", "tyk."][..]),
+        (keys::FIRST_SEED, &["keys.permissions"]),
+        (keys::FIRST_ACCIDENT_SEED, &["keys.restore."]),
+        (fleet::FIRST_FLEET_SEED, &["fleet.routes"]),
+        (fleet::FIRST_PROTOCOL_SEED, &["fleet.authority"]),
+        (protection::FIRST_PROTECTION_SEED, &["protection.open"]),
+    ] {
+        let output = Command::new(env!("CARGO_BIN_EXE_sim"))
+            .args(["--seeds", "2", "--from", &first.to_string(), "--shorten", "0"])
+            .output()
+            .unwrap();
+        let told = String::from_utf8(output.stdout).unwrap();
+        assert!(output.status.success() && told.contains("2 passed"), "{told}");
+        let (_, judged) = told.split_once("the oracle judged").unwrap();
+        let (judged, _) = judged.split_once("the oracle skipped").unwrap();
+        for subject in subjects {
+            assert!(judged.contains(subject), "{subject} is not judged: {told}");
+        }
+    }
+}
+
 #[test]
 #[ignore = "needs minutes without optimisation"]
 fn histories_with_websites_and_routes_break_no_rule() {

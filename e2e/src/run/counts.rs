@@ -38,6 +38,11 @@ impl Count {
         }
     }
 
+    /// Whether at least one test passed, and none failed.
+    pub(crate) fn is_good(&self) -> bool {
+        self.passed > 0 && self.failed == 0
+    }
+
     pub(crate) fn sum(&mut self, other: Count) {
         self.passed += other.passed;
         self.failed += other.failed;

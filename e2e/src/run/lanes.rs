@@ -1,9 +1,11 @@
-//! Runs several test programs at once. Most tests wait, so more of them run than there are processors.
+//! Runs the test programs of all chosen parts from one queue. Most tests wait, so more of them run than there are processors.
 
 use std::process::Command;
-use std::sync::{Mutex, PoisonError};
+use std::sync::mpsc;
+use std::time::{Duration, Instant};
 
 use super::counts::{Count, run_tests};
+use crate::backend::external;
 use crate::base::env::read_variable;
 use crate::base::sh::say;
 
@@ -11,37 +13,140 @@ use crate::base::sh::say;
 pub(super) struct Job {
     pub(super) name: String,
     pub(super) command: Command,
+    /// Whether it needs the processors all the time. The other jobs mostly wait for a cluster.
+    pub(super) is_busy: bool,
 }
 
-/// Runs the jobs in their order, whatever the end of each, and returns the sum of their counts. `E2E_LANES` replaces `lanes`.
-pub(super) fn run(jobs: Vec<Job>, lanes: usize) -> Count {
-    let asked = read_variable("E2E_LANES").and_then(|text| text.parse().ok());
-    let lanes = asked.unwrap_or(lanes).max(1).min(jobs.len());
-    let queue = Mutex::new(jobs.into_iter());
-    let take = || queue.lock().unwrap_or_else(PoisonError::into_inner).next();
-    let total = Mutex::new(Count::default());
+/// The result of the jobs of one part.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Total {
+    pub(super) count: Count,
+    /// The sum over the jobs.
+    pub(super) time: Duration,
+}
+
+/// Limits the jobs that run at once.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Lanes {
+    all: usize,
+    /// The busy jobs while no other job runs.
+    busy_alone: usize,
+    /// The busy jobs beside a cluster, whose deadlines need a free processor.
+    busy_beside: usize,
+}
+
+impl Lanes {
+    const FOR_TWO_CORES: Self = Self {
+        all: 3,
+        busy_alone: 2,
+        busy_beside: 1,
+    };
+
+    /// Reads `E2E_LANES`. Without that, jobs take turns on an existing cluster.
+    pub(super) fn choose() -> Self {
+        let asked = read_variable("E2E_LANES").and_then(|text| text.parse::<usize>().ok());
+        match asked.or(external::is_selected().then_some(1)) {
+            None => Self::FOR_TWO_CORES,
+            Some(lanes) => Self {
+                all: lanes.max(1),
+                busy_alone: lanes.max(1),
+                busy_beside: (lanes / 3).max(1),
+            },
+        }
+    }
+
+    /// Returns the place of the next job that may start. Both lists say for each job whether it is busy.
+    fn pick(self, queue: &[bool], running: &[bool]) -> Option<usize> {
+        if running.len() >= self.all {
+            return None;
+        }
+        let busy = running.iter().filter(|is_busy| **is_busy).count();
+        let (first_busy, first_waiting) = (
+            queue.iter().position(|is_busy| *is_busy),
+            queue.iter().position(|is_busy| !is_busy),
+        );
+        let is_alone = busy == running.len() && first_waiting.is_none();
+        let limit = if is_alone {
+            self.busy_alone
+        } else {
+            self.busy_beside
+        };
+        // A busy job goes first, so that the processors have work while the clusters wait.
+        first_busy.filter(|_| busy < limit).or(first_waiting)
+    }
+}
+
+/// Runs every job, whatever the end of the others, and calls `finish` with the place of each part when its last job has ended.
+pub(super) fn run(parts: Vec<Vec<Job>>, lanes: Lanes, mut finish: impl FnMut(usize, Total)) {
+    let mut totals = vec![Total::default(); parts.len()];
+    for (part, _) in parts.iter().enumerate().filter(|(_, jobs)| jobs.is_empty()) {
+        finish(part, Total::default());
+    }
+    let mut queue = merge(parts);
+    let is_prefixed = lanes.all > 1 && queue.len() > 1;
+    let (sender, ends) = mpsc::channel();
+    let mut running: Vec<Slot> = Vec::new();
     std::thread::scope(|scope| {
-        for _ in 0..lanes {
-            scope.spawn(|| {
-                while let Some(job) = take() {
-                    let count = run_job(job, lanes > 1);
-                    total.lock().unwrap_or_else(PoisonError::into_inner).sum(count);
+        while !queue.is_empty() || !running.is_empty() {
+            let queued: Vec<_> = queue.iter().map(|(_, job)| job.is_busy).collect();
+            let started: Vec<_> = running.iter().map(|slot| slot.is_busy).collect();
+            if let Some(next) = lanes.pick(&queued, &started) {
+                let (part, job) = queue.remove(next);
+                let slot = Slot {
+                    part,
+                    is_busy: job.is_busy,
+                };
+                running.push(slot);
+                let sender = sender.clone();
+                scope.spawn(move || sender.send((slot, run_job(job, is_prefixed))));
+            } else if let Ok((slot, result)) = ends.recv() {
+                let place = running.iter().position(|other| *other == slot);
+                running.swap_remove(place.unwrap_or_default());
+                let Some(total) = totals.get_mut(slot.part) else {
+                    continue;
+                };
+                total.count.sum(result.count);
+                total.time += result.time;
+                let has_more = running.iter().any(|other| other.part == slot.part)
+                    || queue.iter().any(|(part, _)| *part == slot.part);
+                if !has_more {
+                    finish(slot.part, *total);
                 }
-            });
+            }
         }
     });
-    total.into_inner().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// A running job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Slot {
+    part: usize,
+    is_busy: bool,
+}
+
+/// Orders the jobs from long to short. Parts go from cheap to dear, and each begins with its longest job.
+fn merge<T>(parts: Vec<Vec<T>>) -> Vec<(usize, T)> {
+    let mut ranked = Vec::new();
+    for (part, jobs) in parts.into_iter().enumerate().rev() {
+        ranked.extend(jobs.into_iter().enumerate().map(|(rank, job)| (rank, part, job)));
+    }
+    ranked.sort_by_key(|(rank, ..)| *rank);
+    ranked.into_iter().map(|(_, part, job)| (part, job)).collect()
 }
 
 /// With `is_prefixed`, each line of output begins with the job's name.
-fn run_job(mut job: Job, is_prefixed: bool) -> Count {
+fn run_job(mut job: Job, is_prefixed: bool) -> Total {
     const THREADS: &str = "RUST_TEST_THREADS";
     if read_variable(THREADS).is_none()
         && std::thread::available_parallelism().is_ok_and(|count| count.get() == 2)
     {
         job.command.env(THREADS, "3");
     }
-    let mut count = Count::default();
+    if job.is_busy {
+        // The three threads would otherwise outweigh a whole node. On Linux, this reaches only this thread and its children.
+        let _ = rustix::process::nice(5);
+    }
+    let (begun, mut count) = (Instant::now(), Count::default());
     match run_tests(&job.name, is_prefixed, job.command, &mut count) {
         Ok(time) => say(format!("{} took {} s", job.name, time.as_secs())),
         Err(error) => {
@@ -49,5 +154,60 @@ fn run_job(mut job: Job, is_prefixed: bool) -> Count {
             count.failed += 1;
         }
     }
-    count
+    Total {
+        count,
+        time: begun.elapsed(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::sh;
+
+    #[test]
+    fn one_busy_job_runs_beside_clusters_and_two_run_alone() {
+        let read = |jobs: &str| jobs.chars().map(|job| job == 'b').collect::<Vec<_>>();
+        for (queue, running, next) in [
+            ("wwb", "", Some(2)),
+            ("wwb", "ww", Some(2)),
+            ("bww", "b", Some(1)),
+            ("bw", "bww", None),
+            ("w", "ww", Some(0)),
+            ("b", "bw", None),
+            ("b", "b", Some(0)),
+            ("b", "bb", None),
+            ("", "w", None),
+        ] {
+            let picked = Lanes::FOR_TWO_CORES.pick(&read(queue), &read(running));
+            assert_eq!(picked, next, "{queue} beside {running}");
+        }
+    }
+
+    #[test]
+    fn the_longest_job_of_each_part_comes_before_the_other_jobs() {
+        let queue = merge(vec![vec!['a', 'b', 'c'], vec![], vec!['x', 'y']]);
+        assert_eq!(queue, [(2, 'x'), (0, 'a'), (2, 'y'), (0, 'b'), (0, 'c')]);
+    }
+
+    #[test]
+    fn each_part_ends_once_with_its_own_counts() {
+        // These jobs print nothing, because the run of this test counts too.
+        let job = |program: &str, is_busy| Job {
+            name: program.to_owned(),
+            command: sh::command(program, [""; 0]),
+            is_busy,
+        };
+        let parts = vec![
+            vec![job("false", true), job("true", false), job("false", false)],
+            vec![],
+            vec![job("true", true), job("false", true)],
+        ];
+        let mut failures = Vec::new();
+        run(parts, Lanes::FOR_TWO_CORES, |part, total| {
+            failures.push((part, total.count.failed));
+        });
+        failures.sort_unstable();
+        assert_eq!(failures, [(0, 2), (1, 0), (2, 1)]);
+    }
 }

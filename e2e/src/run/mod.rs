@@ -4,6 +4,7 @@ mod counts;
 pub mod jobs;
 mod lanes;
 mod parts;
+mod passes;
 pub mod proof;
 pub mod suite;
 pub mod transparency;

@@ -20,12 +20,12 @@ pub(super) struct SuitePart {
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Members {
-    /// The tests in `src`, the doc tests, and [`UNIT_PROGRAMS`].
+    /// The tests in `src`, the doc tests, and [`UNIT_PROGRAMS`]. The simulator's crate belongs to other parts.
     Unit,
     /// All other programs.
     FakeApi,
-    /// The optimised simulator.
-    Simulator,
+    /// The optimised simulator, and these rows.
+    Simulator(&'static [Row]),
     /// The longest row comes first.
     Rows(&'static [Row]),
 }
@@ -35,10 +35,13 @@ pub(super) const UNIT_PROGRAMS: [&str; 6] = ["pure", "translate", "decisions", "
 /// One process of a test program, and so one cluster.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Row {
+    /// The name of a test program, or `routewright_NAME` for the tests in that library.
     pub(super) program: &'static str,
     /// The beginnings of the tests' names, with spaces between them. Empty selects the whole program.
     pub(super) prefixes: &'static str,
     pub(super) variables: &'static [(&'static str, &'static str)],
+    /// Whether it needs the processors all the time. The other rows mostly wait.
+    pub(super) is_busy: bool,
 }
 
 impl Row {
@@ -49,6 +52,13 @@ impl Row {
     const fn with(self, variables: &'static [(&'static str, &'static str)]) -> Self {
         Self { variables, ..self }
     }
+
+    const fn busy(self) -> Self {
+        Self {
+            is_busy: true,
+            ..self
+        }
+    }
 }
 
 const fn tests(program: &'static str, prefixes: &'static str) -> Row {
@@ -56,6 +66,7 @@ const fn tests(program: &'static str, prefixes: &'static str) -> Row {
         program,
         prefixes,
         variables: &[],
+        is_busy: false,
     }
 }
 
@@ -69,28 +80,36 @@ const PREBUILT_GARAGE: &[(&str, &str)] = &[("E2E_GARAGE", "2.2")];
 
 /// From cheap to dear.
 #[rustfmt::skip]
-pub(super) static PARTS: [SuitePart; 16] = [
+pub(super) static PARTS: [SuitePart; 18] = [
     SuitePart { name: "unit", about: "pure functions, and what the manual says", members: Members::Unit },
     SuitePart { name: "fake-api", about: "controllers and commands on servers inside the process", members: Members::FakeApi },
     SuitePart { name: "local", about: "a bucket becomes a page through a real API server, Garage and Traefik", members: Members::Rows(&[
-        scenarios("mistakes::each").with(&[(VERSION_VARIABLE, "1.34"), ("E2E_GARAGE", "2.2")]),
         scenarios(WITHOUT_PODS).with(&[(VERSION_VARIABLE, "1.34")]),
         scenarios("prebuilt::a_website_is_exposed_by_traefik_on_kubernetes_1_34 prebuilt::the_demo prebuilt::an_interrupted"),
     ]) },
     SuitePart { name: "render", about: "the chart's renderings, the alerts, the release script and the book", members: Members::Rows(&[
-        scenarios("chart::assets chart::documents chart::queries chart::settings chart::signals chart::text"),
-        scenarios("prebuilt::helm samples::the_health_check tyk_quick_start::the_notes"),
-        tests("crds", "book::"),
+        scenarios("chart::assets chart::documents chart::queries chart::settings chart::signals chart::text").busy(),
+        scenarios("prebuilt::helm samples::the_health_check tyk_quick_start::the_notes").busy(),
+        tests("crds", "book::").busy(),
     ]) },
-    SuitePart { name: "histories", about: "some simulated histories of each family", members: Members::Rows(&[
-        tests("replay", "histories_with"),
+    SuitePart { name: "histories", about: "two simulated histories of each family, and the simulator's own tests", members: Members::Rows(&[
+        tests("replay", "two_histories").busy(),
+        tests("routewright_sim", "").busy(),
+    ]) },
+    SuitePart { name: "mistakes", about: "the table of mistakes under traffic, on the stand-in for Tyk", members: Members::Rows(&[
+        scenarios("mistakes::each").with(&[(VERSION_VARIABLE, "1.34"), ("E2E_GARAGE", "2.2")]),
     ]) },
     SuitePart { name: "smoke", about: "the chart, a website, a managed Gateway and the upgrade records on kind", members: Members::Rows(&[
         scenarios("upgrade::").with(PREBUILT_GARAGE),
         scenarios("tyk_managed::"),
         scenarios("website:: operator:: cluster::admission cluster::the_audit").with(PREBUILT_GARAGE),
     ]) },
-    SuitePart { name: "sim", about: "hundreds of simulated histories", members: Members::Simulator },
+    SuitePart { name: "sim", about: "hundreds of simulated histories, and every seed of the model", members: Members::Simulator(&[
+        tests("routewright_tyk", "model::tests::incremental::").with(&[("TYK_MODEL_SEQUENCES", "10000")]).busy(),
+    ]) },
+    SuitePart { name: "packages", about: "the operator from `cargo install`, of the packages and of a git URL", members: Members::Rows(&[
+        scenarios("installed::").busy(),
+    ]) },
     SuitePart { name: "storage", about: "buckets, keys, restores and upgrades on Garage 2.5", members: Members::Rows(&[
         tests("garage_real", ""),
         scenarios("restore::"),
@@ -150,7 +169,7 @@ pub(super) static PARTS: [SuitePart; 16] = [
         scenarios("tyk_access::"),
         scenarios("tyk_backup::"),
         scenarios("tyk_production::"),
-        tests("tyk", ""),
+        tests("tyk", "").busy(),
         tests("sync", "real::"),
         tests("gateway_contract", ""),
         scenarios("tyk_managed::"),
@@ -160,7 +179,7 @@ pub(super) static PARTS: [SuitePart; 16] = [
 impl SuitePart {
     pub(super) fn rows(&self) -> &'static [Row] {
         match self.members {
-            Members::Rows(rows) => rows,
+            Members::Rows(rows) | Members::Simulator(rows) => rows,
             _ => &[],
         }
     }
@@ -172,6 +191,15 @@ impl SuitePart {
                 && self.name != REAL_TYK
                 && self.rows().iter().any(|row| row.program == SCENARIOS)
     }
+}
+
+/// Whether the part with a Tyk Gateway runs this program. The other parts then run it on the stand-in alone.
+pub(super) fn is_repeated_on_tyk(program: &str) -> bool {
+    let mut rows = PARTS
+        .iter()
+        .filter(|part| part.name == REAL_TYK)
+        .flat_map(SuitePart::rows);
+    rows.any(|row| row.program == program)
 }
 
 /// Returns the parts with a row that selects a scenario.

@@ -1,17 +1,60 @@
 //! Runs the parts that a command line names, and prints their counts and what was left out.
 
+use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::time::Instant;
 
 use super::counts::Count;
-use super::parts::{CLUSTER, Members, PARTS, REAL_TYK, SuitePart};
-use super::{jobs, lanes};
-use crate::backend::external;
+use super::jobs::Planner;
+use super::lanes::{self, Job, Lanes};
+use super::parts::{CLUSTER, PARTS, REAL_TYK, SuitePart};
+use super::passes::Passes;
 use crate::base::env::read_variable;
-use crate::base::error::Result;
+use crate::base::error::{Error, Result};
 use crate::base::sh::say;
 use crate::base::times;
 use crate::install::tyk::Which;
+use crate::tools::programs::Features;
+
+/// The command line of a run.
+#[derive(Debug, Default, clap::Args)]
+pub struct Arguments {
+    /// Leave out each part that has passed on the same sources with the same variables, and print the commit on which it did.
+    #[arg(long)]
+    pub resume: bool,
+    /// Build the operator as the demos do, without jemalloc.
+    #[arg(long, conflicts_with = "resume")]
+    pub lean: bool,
+    /// Parts, which docs/src/testing.md lists; what follows goes to the test programs, e.g. a part of a test's name.
+    #[arg(value_name = "PART", trailing_var_arg = true, allow_hyphen_values = true)]
+    pub words: Vec<String>,
+}
+
+/// The end of a part.
+enum Outcome {
+    Ran(Count),
+    /// It has passed before, as this line says.
+    Resumed(String),
+    NotRun(Error),
+}
+
+impl Outcome {
+    fn is_good(&self) -> bool {
+        match self {
+            Self::Ran(count) => count.is_good(),
+            Self::Resumed(_) => true,
+            Self::NotRun(_) => false,
+        }
+    }
+
+    fn describe(&self, part: &str) -> String {
+        match self {
+            Self::Ran(count) => count.line(part),
+            Self::Resumed(line) => format!("{line}, which has the same sources; not run again"),
+            Self::NotRun(error) => format!("{part}: did not run: {}", error.to_string().replace('\n', " ")),
+        }
+    }
+}
 
 /// The selection that a command line makes.
 #[derive(Debug)]
@@ -39,55 +82,95 @@ impl Wanted {
     }
 }
 
-/// Returns true when every selected part ran, passed at least one test and failed none.
-pub fn run(line: &[String]) -> bool {
-    let wanted = Wanted::parse(line, read_variable("TYK_GATEWAY_BIN").is_some());
-    let mut outcomes = Vec::new();
-    let mut report = Vec::new();
-    for part in &wanted.parts {
-        let outcome = timed(&format!("part {}", part.name), || run_part(part, &wanted.words));
-        say(describe(part.name, &outcome));
-        outcomes.push((part.name, outcome));
+/// Returns true when every selected part ran, passed at least one test and failed none. With `resume`, an earlier pass counts.
+pub fn run(arguments: &Arguments) -> bool {
+    let wanted = Wanted::parse(&arguments.words, read_variable("TYK_GATEWAY_BIN").is_some());
+    let mut planner = Planner::new(if arguments.lean {
+        Features::Lean
+    } else {
+        Features::All
+    });
+    // Only a whole part with the shipped features can stand for a later run.
+    let passes = (wanted.words.is_empty() && !arguments.lean).then(Passes::open);
+    let passes = passes.and_then(|passes| {
+        passes
+            .inspect_err(|error| say(format!("this run cannot resume, nor be resumed: {error}")))
+            .ok()
+    });
+    let earlier = passes.as_ref().filter(|_| arguments.resume);
+    let (mut outcomes, mut planned) = (BTreeMap::new(), Vec::new());
+    let mut names: Vec<_> = wanted.parts.iter().map(|part| part.name).collect();
+    names.extend(wanted.parts.is_empty().then_some(CLUSTER));
+    timed("build of the tests", || {
+        for &name in &names {
+            if let Some(line) = earlier.and_then(|passes| passes.find(name)) {
+                outcomes.insert(name, Outcome::Resumed(line));
+                continue;
+            }
+            match list_jobs(&mut planner, name, &wanted.words) {
+                Ok(jobs) => planned.push((name, jobs)),
+                Err(error) => drop(outcomes.insert(name, Outcome::NotRun(error))),
+            }
+        }
+    });
+    for (name, outcome) in &outcomes {
+        say(outcome.describe(name));
     }
-    if wanted.parts.is_empty() {
-        let jobs = jobs::list_for_names(&wanted.words);
-        outcomes.push((CLUSTER, jobs.map(|jobs| lanes::run(jobs, count_clusters()))));
-    } else if wanted.words.is_empty() && wanted.parts.len() < PARTS.len() {
+    outcomes.extend(timed("all parts", || run_parts(planned, passes.as_ref())));
+
+    let mut report = Vec::new();
+    if wanted.words.is_empty() && wanted.parts.len() < PARTS.len() {
         report.push("\nLeft out (docs/src/testing.md says what each part needs):".to_owned());
         let others = PARTS.iter().filter(|part| !wanted.parts.contains(part));
         report.extend(others.map(|part| format!("  cargo test-all {:<10}  # {}", part.name, part.about)));
     }
-    report.extend(outcomes.iter().map(|(name, outcome)| describe(name, outcome)));
+    report.extend(
+        names
+            .iter()
+            .filter_map(|name| Some(outcomes.get(name)?.describe(name))),
+    );
     // A closed pipe is the reader's decision.
     let _ = writeln!(std::io::stdout(), "{}", report.join("\n"));
-    let is_good = |count: &Count| count.passed > 0 && count.failed == 0;
-    outcomes
-        .iter()
-        .all(|(_, outcome)| outcome.as_ref().is_ok_and(is_good))
+    outcomes.values().all(Outcome::is_good)
 }
 
-fn run_part(part: &SuitePart, words: &[String]) -> Result<Count> {
+/// Under a name that no part has, the words select scenarios.
+fn list_jobs(planner: &mut Planner, name: &str, words: &[String]) -> Result<Vec<Job>> {
+    let Some(part) = PARTS.iter().find(|part| part.name == name) else {
+        return planner.list_for_names(words);
+    };
     if part.name == REAL_TYK {
         Which::require()?;
     }
-    let lanes = match part.members {
-        Members::Simulator => 1,
-        Members::Unit | Members::FakeApi => 2,
-        Members::Rows(_) => count_clusters(),
-    };
-    Ok(lanes::run(jobs::list_for_part(part, words)?, lanes))
-}
-
-/// Jobs that share an existing cluster take turns.
-fn count_clusters() -> usize {
-    if external::is_selected() { 1 } else { 3 }
-}
-
-fn describe(part: &str, outcome: &Result<Count>) -> String {
-    match outcome {
-        Ok(count) => count.line(part),
-        Err(error) => format!("{part}: did not run: {}", error.to_string().replace('\n', " ")),
+    let mut jobs = planner.list_for_part(part, words)?;
+    // Several parts have a row of the same name.
+    for job in &mut jobs {
+        job.name = format!("{} {}", part.name, job.name);
     }
+    Ok(jobs)
+}
+
+/// Runs the jobs from one queue, and records each part as soon as it ends.
+fn run_parts(
+    planned: Vec<(&'static str, Vec<Job>)>,
+    passes: Option<&Passes>,
+) -> Vec<(&'static str, Outcome)> {
+    let (names, jobs): (Vec<_>, Vec<_>) = planned.into_iter().unzip();
+    let mut outcomes = Vec::new();
+    lanes::run(jobs, Lanes::choose(), |place, total| {
+        let name = names.get(place).copied().unwrap_or_default();
+        say(format!(
+            "{}; its rows took {} s in total",
+            total.count.line(name),
+            total.time.as_secs()
+        ));
+        times::record(&format!("part {name}: its rows in total"), total.time, None);
+        if let Some(Err(error)) = passes.map(|passes| passes.record(name, &total.count)) {
+            say(format!("{name} is not recorded: {error}"));
+        }
+        outcomes.push((name, Outcome::Ran(total.count)));
+    });
+    outcomes
 }
 
 /// Records the time of a step, with the CPU time of the whole machine.
@@ -120,7 +203,7 @@ mod tests {
             ("fake-api -- unit", "fake-api|unit"),
             (
                 "cluster",
-                "local render smoke storage websites install neighbours guides gateways outages api-server|",
+                "local render mistakes smoke packages storage websites install neighbours guides gateways outages api-server|",
             ),
         ] {
             assert_eq!(parse(line, true), expected);

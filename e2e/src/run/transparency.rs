@@ -17,7 +17,7 @@ const OUTCOMES: [&str; 5] = ["same", "declared", "refused", "silent", "skipped"]
 /// No Tyk Gateway is given, the test does not build or start, or the selection holds no request.
 pub fn run(part: &str, only: Option<&str>) -> Result<bool> {
     Which::require()?;
-    let built = programs::build(&["--test".to_owned(), "tyk".to_owned()])?;
+    let built = programs::build(&["--test", "tyk"], programs::Features::All)?;
     let program = built.first();
     let program = &program
         .ok_or_else(|| Error::other("cargo built no test program tyk"))?

@@ -341,7 +341,7 @@ fn find_go() -> Result<PathBuf> {
 }
 
 /// A build must not take the machine from its user.
-fn nice(program: impl AsRef<OsStr>) -> Command {
+pub(super) fn nice(program: impl AsRef<OsStr>) -> Command {
     sh::command("nice", ["-n10".as_ref(), program.as_ref()])
 }
 
@@ -370,7 +370,7 @@ fn logged(mut c: Command, log: &Path) -> Result<()> {
     })
 }
 
-fn remove(path: &Path) -> Result<()> {
+pub(super) fn remove(path: &Path) -> Result<()> {
     match fs::remove_dir_all(path) {
         Err(e) if e.kind() != std::io::ErrorKind::NotFound => Err(e).at("remove", path),
         _ => Ok(()),

@@ -6,6 +6,7 @@ mod needs;
 pub mod prebuilt;
 pub mod programs;
 mod recipes;
+pub mod released;
 
 pub use cache::Tools;
 pub use needs::{Need, is_root, require};

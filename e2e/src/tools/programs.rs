@@ -14,8 +14,28 @@ use crate::base::env::{read_variable, repository, target_folder};
 use crate::base::error::{Error, IoContext, Result};
 use crate::base::sh::{self, say};
 
-/// The Cargo arguments that select the features of everything that tests are made of.
-pub const FEATURES: [&str; 2] = ["--workspace", "--all-features"];
+/// The features with which the workspace is built.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Features {
+    /// Those that ship.
+    All,
+    /// Without jemalloc, whose build is the longest step of a first demo. Only the operator's own crate differs.
+    Lean,
+}
+
+impl Features {
+    /// The arguments of Cargo.
+    pub(crate) fn arguments(self) -> &'static [&'static str] {
+        match self {
+            Self::All => &["--workspace", "--all-features"],
+            Self::Lean => &[
+                "--workspace",
+                "--no-default-features",
+                "--features=routewright/cli",
+            ],
+        }
+    }
+}
 
 /// A built test program.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -80,10 +100,10 @@ impl Program {
 ///
 /// # Errors
 /// A package does not build; Cargo's message is on standard error.
-pub fn build(targets: &[String]) -> Result<Vec<Program>> {
+pub fn build(targets: &[&str], features: Features) -> Result<Vec<Program>> {
     let mut c = sh::command("cargo", ["test", "--no-run"]);
     c.args(targets);
-    Ok(run_cargo(c)?.iter().filter_map(Program::of).collect())
+    Ok(run_cargo(c, features)?.iter().filter_map(Program::of).collect())
 }
 
 /// The operator's binary: `ROUTEWRIGHT_BINARY`, else built by Cargo ([`built`]).
@@ -100,12 +120,7 @@ pub(crate) fn prepare_build(package: &str, program: &str) -> Command {
     let mut c = sh::command("cargo", ["build", "--bin", program]);
     match read_variable("E2E_PROFILE") {
         Some(profile) => c.args(["--profile", &profile, "-p", package]),
-        // Without jemalloc, whose build is the longest step of a first demo.
-        None => c.args([
-            "--workspace",
-            "--no-default-features",
-            "--features=routewright/cli",
-        ]),
+        None => c.args(Features::Lean.arguments()),
     };
     c.current_dir(repository());
     c
@@ -143,7 +158,7 @@ const SUBJECTS: [(&str, &str); 2] = [
 ///
 /// # Errors
 /// A binary does not build, or cannot be copied.
-pub fn build_subjects(test: &Program) -> Result<Vec<(&'static str, OsString)>> {
+pub fn build_subjects(test: &Program, features: Features) -> Result<Vec<(&'static str, OsString)>> {
     static BUILT: std::sync::OnceLock<Vec<(&str, OsString)>> = std::sync::OnceLock::new();
     if let Some(variables) = BUILT.get() {
         return Ok(variables.clone());
@@ -157,7 +172,7 @@ pub fn build_subjects(test: &Program) -> Result<Vec<(&'static str, OsString)>> {
     // With a test among the targets, Cargo selects the features that the test programs were built with.
     let mut c = sh::command("cargo", ["build", "--test", &test.name]);
     c.args(wanted.iter().flat_map(|(_, name)| ["--bin", name]));
-    let messages = run_cargo(c)?;
+    let messages = run_cargo(c, features)?;
     let built = messages
         .iter()
         .filter_map(|message| message.get("executable")?.as_str());
@@ -182,8 +197,8 @@ pub fn build_subjects(test: &Program) -> Result<Vec<(&'static str, OsString)>> {
 }
 
 /// Runs a build with the features of the whole workspace, and returns Cargo's messages.
-fn run_cargo(mut c: Command) -> Result<Vec<Value>> {
-    c.args(FEATURES)
+fn run_cargo(mut c: Command, features: Features) -> Result<Vec<Value>> {
+    c.args(features.arguments())
         .args(["--message-format", "json-render-diagnostics"]);
     c.current_dir(repository());
     let mut child = c.stdout(Stdio::piped()).spawn().at("start", "cargo")?;

@@ -1,6 +1,7 @@
 //! The incremental answer equals the one from scratch, and `Changes` is exactly what changed.
 //!
-//! `TYK_MODEL_SEQUENCES` sets how many sequences are run (default 10 000).
+//! `TYK_MODEL_SEQUENCES` sets the number of sequences, and scales the other searches alike. The default is 1 000, and the
+//! part `sim` plays 10 000.
 
 use std::collections::BTreeMap;
 
@@ -124,13 +125,17 @@ fn play(
     assert_eq!(model.missing(), scratch.missing(), "seed {seed}: missing");
 }
 
+/// Scales a number that holds for 10 000 sequences.
+fn scale(number: u64) -> u64 {
+    let asked = std::env::var("TYK_MODEL_SEQUENCES").map(|text| text.parse().unwrap());
+    number * asked.unwrap_or(1_000) / 10_000
+}
+
 /// `part` of 4 of all sequences: they run beside each other.
 fn sequences(part: u64) {
-    let all: u64 = std::env::var("TYK_MODEL_SEQUENCES")
-        .ok()
-        .and_then(|n| n.parse().ok())
-        .unwrap_or(10_000);
-    (0..all).filter(|seed| seed % 4 == part).for_each(sequence);
+    (0..scale(10_000))
+        .filter(|seed| seed % 4 == part)
+        .for_each(sequence);
 }
 
 #[test]
@@ -162,7 +167,7 @@ fn with_every_extension() -> Settings {
 
 #[test]
 fn incremental_equals_scratch_with_listener_sets_and_data_planes() {
-    for seed in 0..600 {
+    for seed in 0..scale(600) {
         play(
             seed,
             with_every_extension(),
@@ -181,7 +186,7 @@ fn with_every_protocol() -> Settings {
 
 #[test]
 fn incremental_equals_scratch_with_grpc_tls_and_sessions() {
-    for seed in 0..600 {
+    for seed in 0..scale(600) {
         play(
             seed,
             with_every_protocol(),
@@ -194,7 +199,7 @@ fn incremental_equals_scratch_with_grpc_tls_and_sessions() {
 #[test]
 fn on_a_port_that_demands_certificates_only_guards_lack_a_secret_domain() {
     let (settings, mut guards) = (with_every_protocol(), 0);
-    for seed in 0..3_000 {
+    for seed in 0..scale(3_000) {
         let mut model = Model::new(settings.clone());
         model.apply_all(
             random_protocols::objects(&mut Random::new(seed))
@@ -230,12 +235,12 @@ fn on_a_port_that_demands_certificates_only_guards_lack_a_secret_domain() {
             }
         }
     }
-    assert!(guards > 20, "{guards}");
+    assert!(guards > scale(20), "{guards}");
 }
 
 #[test]
 fn listener_sets_are_invisible_without_their_extension() {
-    for seed in 0..200 {
+    for seed in 0..scale(200) {
         let objects = random::extended_objects(&mut Random::new(seed));
         let [with, without] = [true, false].map(|keeps_sets| {
             let kept = objects
@@ -252,7 +257,7 @@ fn listener_sets_are_invisible_without_their_extension() {
 #[test]
 fn without_extensions_every_api_is_a_literal_path_on_the_main_port() {
     let (mut plain, mut adapted) = (0, 0);
-    for seed in 0..1_000 {
+    for seed in 0..scale(1_000) {
         let objects = random::extended_objects(&mut Random::new(seed));
         for settings in [Settings::default(), with_every_extension()] {
             let mut model = Model::new(settings.clone());
@@ -268,13 +273,13 @@ fn without_extensions_every_api_is_a_literal_path_on_the_main_port() {
                     assert!(is_plain, "seed {seed}: {document}");
                     plain += 1;
                 } else {
-                    adapted += usize::from(!is_plain);
+                    adapted += u64::from(!is_plain);
                 }
             }
         }
     }
     // The same worlds do change with the extensions.
-    assert!(plain > 100 && adapted > 100, "{plain} {adapted}");
+    assert!(plain > scale(100) && adapted > scale(100), "{plain} {adapted}");
 }
 
 #[test]

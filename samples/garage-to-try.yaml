@@ -14,14 +14,15 @@ data:
     replication_factor = 1
     rpc_bind_addr = "0.0.0.0:3901"
     rpc_public_addr = "127.0.0.1:3901"
+    # [::] serves IPv4 too. If the kernel was booted with ipv6.disable=1, write 0.0.0.0 instead.
     [s3_api]
     s3_region = "garage"
-    api_bind_addr = "0.0.0.0:3900"
+    api_bind_addr = "[::]:3900"
     [s3_web]
-    bind_addr = "0.0.0.0:3902"
+    bind_addr = "[::]:3902"
     root_domain = ".web.example.com"
     [admin]
-    api_bind_addr = "0.0.0.0:3903"
+    api_bind_addr = "[::]:3903"
 ---
 apiVersion: v1
 kind: Service

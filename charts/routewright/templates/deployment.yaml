@@ -39,8 +39,8 @@
 - {name: LEADER_ELECT_LEASE_DURATION, value: {{ .Values.leaderElection.leaseDuration | quote }}}
 - {name: LEADER_ELECT_RENEW_DEADLINE, value: {{ .Values.leaderElection.renewDeadline | quote }}}
 - {name: LEADER_ELECT_RETRY_PERIOD, value: {{ .Values.leaderElection.retryPeriod | quote }}}
-- {name: METRICS_ADDR, value: "0.0.0.0:{{ .Values.metrics.port }}"}
-- {name: PROBE_ADDR, value: "0.0.0.0:{{ .Values.probes.port }}"}
+- {name: METRICS_ADDR, value: "[::]:{{ .Values.metrics.port }}"}
+- {name: PROBE_ADDR, value: "[::]:{{ .Values.probes.port }}"}
 - {name: LOG_FORMAT, value: {{ .Values.logFormat | quote }}}
 - {name: LOG_LEVEL, value: {{ .Values.logLevel | quote }}}
 {{- if or .Values.extraCA.secretName .Values.extraCA.configMapName }}

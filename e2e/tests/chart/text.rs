@@ -264,7 +264,8 @@ fn the_pod_meets_the_restricted_standard_and_is_told_its_flags() {
     };
     assert_eq!(env("ENABLE_GATEWAY_API").as_deref(), Some("true"));
     assert_eq!(env("ENABLE_INGRESS").as_deref(), Some("false"));
-    assert_eq!(env("METRICS_ADDR").as_deref(), Some("0.0.0.0:9000"));
+    assert_eq!(env("METRICS_ADDR").as_deref(), Some("[::]:9000"));
+    assert_eq!(env("PROBE_ADDR").as_deref(), Some("[::]:8081"));
     assert_eq!(container["ports"][0]["containerPort"], 9000);
 }
 

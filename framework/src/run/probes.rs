@@ -1,7 +1,12 @@
 //! HTTP endpoints of the process: `/livez`, `/healthz`, `/readyz` (with `?verbose`) and `/metrics`. They report and decide
 //! nothing.
 
-use std::{fmt::Write as _, net::SocketAddr, sync::Arc};
+use std::{
+    fmt::Write as _,
+    io,
+    net::{Ipv4Addr, Ipv6Addr, SocketAddr},
+    sync::Arc,
+};
 
 use axum::{
     Router,
@@ -10,7 +15,7 @@ use axum::{
     response::{IntoResponse, Response},
     routing::get,
 };
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 
 use super::{
@@ -24,6 +29,8 @@ use crate::metrics::Metrics;
 
 /// After this many consecutive restarts of a controller, the liveness probe fails.
 const RESTARTS_MEAN_DEAD: u32 = 10;
+/// How many connections may wait to be accepted.
+const BACKLOG: u32 = 128;
 
 /// An endpoint could not be opened.
 #[derive(Debug, thiserror::Error)]
@@ -92,6 +99,8 @@ pub struct Endpoint {
 
 impl Endpoint {
     /// Binds the address. `what` names the endpoint in errors.
+    ///
+    /// `[::]` stands for every address of both families, and for `0.0.0.0` on a machine without IPv6.
     pub async fn open(what: &'static str, address: SocketAddr) -> Result<Self, ServeError> {
         let failed = |source: std::io::Error| match source.kind() {
             std::io::ErrorKind::AddrInUse => ServeError::InUse { what, address },
@@ -101,7 +110,7 @@ impl Endpoint {
                 source,
             },
         };
-        let listener = TcpListener::bind(address).await.map_err(failed)?;
+        let listener = listen(address, TcpSocket::new_v6).await.map_err(failed)?;
         let address = listener.local_addr().map_err(failed)?;
         Ok(Self {
             what,
@@ -126,6 +135,29 @@ impl Endpoint {
             _task: AbortOnDropHandle::new(task),
         }
     }
+}
+
+/// `open_ipv6` is a parameter, so that a test can play a kernel without IPv6.
+async fn listen(address: SocketAddr, open_ipv6: fn() -> io::Result<TcpSocket>) -> io::Result<TcpListener> {
+    if address.ip() != Ipv6Addr::UNSPECIFIED {
+        return TcpListener::bind(address).await;
+    }
+    match open_ipv6().and_then(|socket| listen_on_both_families(socket, address)) {
+        Err(error) if error.kind() != io::ErrorKind::AddrInUse => {
+            tracing::info!(%address, "IPv6 is not available, so the endpoint serves only IPv4: {error}");
+            TcpListener::bind((Ipv4Addr::UNSPECIFIED, address.port())).await
+        }
+        listener => listener,
+    }
+}
+
+fn listen_on_both_families(socket: TcpSocket, address: SocketAddr) -> io::Result<TcpListener> {
+    // The default comes from net.ipv6.bindv6only, which a Pod in the node's network inherits.
+    socket2::SockRef::from(&socket).set_only_v6(false)?;
+    // As in `TcpListener::bind`. On Windows, the option would let the socket take a port that is in use.
+    socket.set_reuseaddr(cfg!(unix))?;
+    socket.bind(address)?;
+    socket.listen(BACKLOG)
 }
 
 async fn livez(State(probes): State<Arc<Probes>>) -> Response {
@@ -214,4 +246,53 @@ async fn readyz(State(probes): State<Arc<Probes>>, RawQuery(query): RawQuery) ->
 async fn scrape(State(metrics): State<Metrics>) -> Response {
     const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
     ([(header::CONTENT_TYPE, OPEN_METRICS)], metrics.encode()).into_response()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::IpAddr;
+
+    use super::*;
+
+    /// Returns whether IPv4 and IPv6 reach this listener over loopback.
+    fn try_families(listener: &TcpListener) -> [bool; 2] {
+        let port = listener.local_addr().unwrap().port();
+        let addresses: [IpAddr; 2] = [Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()];
+        addresses.map(|ip| std::net::TcpStream::connect((ip, port)).is_ok())
+    }
+
+    fn open_for_ipv6_only() -> io::Result<TcpSocket> {
+        let socket = TcpSocket::new_v6()?;
+        socket2::SockRef::from(&socket).set_only_v6(true)?;
+        Ok(socket)
+    }
+
+    #[tokio::test]
+    async fn the_unspecified_address_of_ipv6_serves_both_families_and_others_keep_their_own() {
+        let has_ipv6 = std::net::TcpListener::bind("[::1]:0").is_ok();
+        for (address, expected) in [
+            ("[::]:0", [true, has_ipv6]),
+            ("0.0.0.0:0", [true, false]),
+            ("127.0.0.1:0", [true, false]),
+        ] {
+            let listener = listen(address.parse().unwrap(), open_for_ipv6_only).await;
+            assert_eq!(try_families(&listener.unwrap()), expected, "{address}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_kernel_without_ipv6_serves_ipv4() {
+        let refuse = || Err(rustix::io::Errno::AFNOSUPPORT.into());
+        let listener = listen("[::]:0".parse().unwrap(), refuse).await.unwrap();
+        assert_eq!(listener.local_addr().unwrap().ip(), Ipv4Addr::UNSPECIFIED);
+        assert_eq!(try_families(&listener), [true, false]);
+    }
+
+    #[tokio::test]
+    async fn a_port_that_one_family_uses_is_in_use() {
+        let holder = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = (Ipv6Addr::UNSPECIFIED, holder.local_addr().unwrap().port());
+        let error = Endpoint::open("probes", address.into()).await.unwrap_err();
+        assert!(matches!(error, ServeError::InUse { .. }), "{error}");
+    }
 }

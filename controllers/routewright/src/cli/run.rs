@@ -138,7 +138,7 @@ pub struct RunArgs {
     )]
     pub leader_elect_retry_period: u16,
 
-    /// Where metrics are served.
+    /// Where metrics are served. `[::]:PORT` serves IPv4 and, where the machine has it, IPv6.
     #[arg(
         long,
         env = "METRICS_ADDR",
@@ -147,7 +147,7 @@ pub struct RunArgs {
     )]
     pub metrics_addr: SocketAddr,
 
-    /// Where /livez and /readyz are served.
+    /// Where /livez and /readyz are served. `[::]:PORT` serves IPv4 and, where the machine has it, IPv6.
     #[arg(
         long,
         env = "PROBE_ADDR",

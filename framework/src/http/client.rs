@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use reqwest::{Certificate, Client, ClientBuilder, Proxy, Url};
 
-use super::{message::describe_error, proxy::HttpsProxy};
+use super::{message::describe_error, proxy::HttpsProxy, resolver::PodResolver};
 
 /// Whether this process may write now: usually [`may_act`](crate::run::Leadership::may_act). Ask before each write.
 pub type MayWrite = Arc<dyn Fn() -> bool + Send + Sync>;
@@ -38,6 +38,8 @@ pub fn parse_ca_bundle(pem: Option<&[u8]>) -> Result<Vec<Certificate>, CaError> 
 /// The client uses the [`HttpsProxy`] of the environment, if that is valid. Where `configure` turns the verification of
 /// certificates off, it must also call `no_proxy`: a proxy could then read the credential.
 ///
+/// In a Pod, the client completes a name that has a dot only with the cluster's search domains, never with the node's.
+///
 /// # Errors
 /// The TLS library rejects a certificate.
 pub fn build_client(
@@ -49,6 +51,9 @@ pub fn build_client(
         if let Ok(Some(proxy)) = HttpsProxy::from_env() {
             let choose = move |url: &Url| proxy.for_external_system(&url.as_str().parse().ok()?).cloned();
             builder = builder.proxy(Proxy::custom(choose));
+        }
+        if let Some(resolver) = PodResolver::of_this_process() {
+            builder = builder.dns_resolver(resolver);
         }
         configure(builder.pool_idle_timeout(Duration::from_secs(30)))
             .redirect(reqwest::redirect::Policy::none())

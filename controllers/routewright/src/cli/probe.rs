@@ -4,7 +4,7 @@
 use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
 
 use clap::Args;
-use reconcile_kit::http::{build_client, describe_error};
+use reconcile_kit::http::{build_client, describe_error, lookup_host};
 use tokio::time::Instant;
 
 use super::failure::Failure;
@@ -43,11 +43,22 @@ pub async fn run(args: ProbeArgs) -> Result<(), Failure> {
     }
 }
 
+async fn find_replicas(address: &str) -> Result<BTreeSet<SocketAddr>, String> {
+    if let Ok(literal) = address.parse() {
+        return Ok([literal].into());
+    }
+    let (host, port) = address
+        .rsplit_once(':')
+        .and_then(|(host, port)| Some((host, port.parse().ok()?)))
+        .ok_or("write HOST:PORT")?;
+    let found = lookup_host(host, port).await.map_err(|error| error.to_string())?;
+    Ok(found.into_iter().collect())
+}
+
 async fn ask_replicas(address: &str) -> Result<String, String> {
-    let replicas: BTreeSet<SocketAddr> = tokio::net::lookup_host(address)
+    let replicas = find_replicas(address)
         .await
-        .map_err(|error| format!("no replica at {address}: {error}"))?
-        .collect();
+        .map_err(|why| format!("no replica at {address}: {why}"))?;
     let client =
         build_client(&[], |builder| builder.timeout(REQUEST_LIMIT)).map_err(|e| describe_error(&e))?;
     let mut states = String::new();

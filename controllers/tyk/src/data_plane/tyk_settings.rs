@@ -59,6 +59,10 @@ pub enum SettingNeed {
 /// The exception of [`SettingNeed::AdvisedWithoutH2c`], as a sentence.
 pub const H2C_CAVEAT: &str = "Leave it out if a backend speaks HTTP/2 without TLS: Tyk never closes the old connections to such a backend.";
 
+/// The resolver of Tyk tries a name with at least this many dots before the search domains. With more, a wildcard record in the
+/// node's domain answers for `login.example.com`. With fewer, `web.shop` goes to the public domain of that name.
+pub const NDOTS: u8 = 2;
+
 /// The folder of a managed Pod in which Tyk stores policies.
 pub(crate) const POLICIES_PATH: &str = "/var/lib/tyk/policies";
 

@@ -5,6 +5,7 @@ mod connections;
 mod definitions;
 mod grants;
 mod listed_settings;
+mod name_lookup;
 mod permissions;
 mod production;
 mod tyk_settings;

@@ -3,7 +3,10 @@
 use routewright_tyk::objects::Key;
 use serde_json::Value;
 
-use super::listed_settings::{INSPECTION, InspectedTyk, parse_version, read_image_version, read_variable};
+use super::{
+    listed_settings::{INSPECTION, InspectedTyk, parse_version, read_image_version, read_variable},
+    name_lookup::judge_ndots,
+};
 use crate::cli::{
     diagnosis::{
         link::Link,
@@ -70,6 +73,7 @@ pub(super) fn check_settings(
         version: parse_version(version).or_else(|| read_image_version(pod)),
     };
     links.extend(tyk.check_listed());
+    links.push(judge_ndots(pod, &service));
     links.extend(judge_configuration(
         configuration,
         spec.at("gateway.hopPort").as_u64(),

@@ -144,6 +144,8 @@ async fn check_reads_the_settings_of_tyk_from_the_pods_of_the_context() {
         "✗ enable_strict_routes of tyk/gateway: SettingDisabled",
         "Set TYK_GW_HTTPSERVEROPTIONS_ENABLESTRICTROUTES=true",
         "! enable_path_suffix_matching of tyk/gateway: SettingDisabled",
+        "! ndots of tyk/gateway: SearchDomainsFirst",
+        "RES_OPTIONS=ndots:2",
     ];
     let one = terminal.run("check --pre").await;
     assert!(

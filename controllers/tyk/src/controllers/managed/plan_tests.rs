@@ -165,6 +165,20 @@ fn only_a_load_balancer_is_asked_for_an_address() {
 }
 
 #[test]
+fn tyk_tries_a_full_name_before_the_search_domains_and_redis_keeps_its_pod() {
+    let plan = plan(&plane(json!({})));
+    let [tyk, redis] = ["Deployment public-tyk", "Deployment public-tyk-redis"]
+        .map(|name| find(&plan, name).body["spec"]["template"]["spec"].clone());
+    assert_eq!(
+        tyk["dnsConfig"],
+        json!({"options": [{"name": "ndots", "value": "2"}]})
+    );
+    let address = json!({"name": "TYK_GW_STORAGE_ADDRS", "value": "public-tyk-redis:6379"});
+    assert!(tyk["containers"][0]["env"].as_array().unwrap().contains(&address));
+    assert_eq!(redis.get("dnsConfig"), None);
+}
+
+#[test]
 fn a_redis_of_the_user_replaces_the_generated_one() {
     let plan = plan(&plane(json!({"redis": {"secretName": "mine"}})));
     let gone = plan

@@ -106,7 +106,8 @@ pub(super) fn list_variables(names: &Names, plane: &ManagedPlane) -> Vec<Value> 
             .push(json!({"name": "SSL_CERT_DIR", "value": format!("{AUTHORITIES_PATH}:/etc/ssl/certs")}));
     }
     if settings.redis_secret.is_none() {
-        let address = format!("{}.{}.svc:{REDIS_PORT}", names.redis, names.tyk.namespace);
+        // The first search domain completes this name. A name that ends in `.svc` would wait for the outer DNS server.
+        let address = format!("{}:{REDIS_PORT}", names.redis);
         variables.push(set("STORAGE_ADDRS", address));
         variables.push(refer_to_secret("TYK_GW_STORAGE_PASSWORD", names, REDIS_KEY));
     }

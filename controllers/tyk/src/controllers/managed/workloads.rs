@@ -11,7 +11,7 @@ use super::{
 use crate::{
     data_plane::{
         managed::{CONTROL_PORT, MAIN_PORT},
-        tyk_settings::POLICIES_PATH,
+        tyk_settings::{NDOTS, POLICIES_PATH},
     },
     objects::managed::{ContainerSettings, ManagedSettings},
     sync::{GATE_HOST, MARKER_HOST, MARKER_PATH},
@@ -73,6 +73,7 @@ pub(super) fn build_tyk(shared: &SharedMetadata, plane: &ManagedPlane, revision:
     let pod = json!({
         // After the drain, Tyk waits up to 30 s for open requests, except those of HTTP/2 without TLS.
         "terminationGracePeriodSeconds": drain_seconds + 35,
+        "dnsConfig": {"options": [{"name": "ndots", "value": NDOTS.to_string()}]},
         "topologySpreadConstraints": spread.unwrap_or_else(|| spread_over_nodes(name)),
         "containers": [complete_container(container, &settings.tyk, defaults)],
         "volumes": volumes,

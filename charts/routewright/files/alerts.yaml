@@ -181,6 +181,14 @@
   annotations:
     summary: "The certificate in {{ $labels.secret }} ends within seven days, or has ended"
     description: "Clients of the Gateway {{ $labels.gateway_namespace }}/{{ $labels.gateway }} refuse it from then on. Renew the certificate."
+- alert: RoutewrightGatewayMemoryLow
+  expr: |
+    max(routewright_tyk_memory_estimate_ratio and on (job, instance) $release) by (gateway_namespace, gateway, costliest_namespace) >= 0.8
+  for: 5m
+  labels: {severity: warning}
+  annotations:
+    summary: "The routes of {{ $labels.gateway_namespace }}/{{ $labels.gateway }} need {{ $value | humanizePercentage }} of Tyk's memory limit"
+    description: "The routes of namespace {{ $labels.costliest_namespace }} need most. Raise the limit before a reload ends the Pods."
 - alert: RoutewrightRouteErrors
   expr: |
     sum(rate(tyk_route_requests_total{code=~"5.."}[5m])) by (gateway_namespace, gateway, route_namespace, route)

@@ -14,7 +14,7 @@ const SCRAPERS: [&str; 2] = [
 
 /// An alert, a series that it reads, and the values of that series per minute: healthy, and broken.
 #[rustfmt::skip]
-const CASES: [(&str, &str, &str, &str); 25] = [
+const CASES: [(&str, &str, &str, &str); 26] = [
     ("NobodyLeads", "routewright_leader{", "1+0x120", "0+0x120"),
     ("Down", r#"routewright_build_info{installation="ns1/routewright","#, "1+0x120", "1+0x90 stale"),
     ("Panics", r#"controller_runtime_reconcile_panics_total{controller="a","#, "2+0x120", "0+1x120"),
@@ -39,6 +39,7 @@ const CASES: [(&str, &str, &str, &str); 25] = [
     ("TykDrifts", r#"routewright_tyk_drifts_total{mode="ce",drift="missing","#, "50+0x120", "0+1x120"),
     ("GatewaysNotProgrammed", r#"routewright_tyk_gateways{condition="Programmed",status="False",reason="Pending","#, "0+0x120", "1+0x120"),
     ("CertificateEnds", r#"routewright_tyk_certificate_expiry_timestamp_seconds{gateway="a",secret="tyk/a","#, "700000+0x120", "600000+0x120"),
+    ("GatewayMemoryLow", r#"routewright_tyk_memory_estimate_ratio{gateway="a",costliest_namespace="shop","#, "0.7+0x120", "0.8+0x120"),
     ("RouteErrors", r#"tyk_route_requests_total{route="a",code="503","#, "0+5x120", "0+6x120"),
 ];
 

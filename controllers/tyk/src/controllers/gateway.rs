@@ -37,6 +37,7 @@ pub const CONTRACT: StatusContract = StatusContract {
         "Conflicted",
         "OverlappingTLSConfig",
         crate::model::INSECURE_MODE,
+        crate::model::MEMORY_LOW,
         REPLICAS_IN_SYNC,
         RECONCILED,
     ],

@@ -1,9 +1,9 @@
-//! `tyk-ports`: writes the port APIs of each Gateway to Tyk. Writes nothing to Kubernetes: the results go to [`Handshakes`].
-//!
-//! No annotation records these APIs. Sync knows their ids, and its sweep finds those that an earlier process has left.
+//! `tyk-ports`: writes the port APIs and the shared APIs of each Gateway to Tyk. Writes nothing to Kubernetes: the results go to
+//! [`Handshakes`].
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc};
 
+use futures::{FutureExt as _, future::try_join};
 use parking_lot::Mutex;
 use reconcile_kit::{
     Controller, Effects, End, ErrorClass, Outcome, OwnerPatch, Plan, ReconcileError, Report, Request, Undone,
@@ -12,8 +12,10 @@ use reconcile_kit::{
 use tokio::time::{Instant, sleep};
 
 use super::{
-    handshakes::{CERTIFICATE_RETRY, CertificateFault, Handshakes},
+    gateway_apis::{CLOSING, Leftovers, judge_job, list_leftovers},
+    handshakes::{CertificateFault, Handshakes},
     report::{outdated_error, report_without_status},
+    shared_apis::SharedWriter,
 };
 use crate::{
     client::{TykError, TykErrorClass},
@@ -30,9 +32,6 @@ pub(super) const CONTRACT: StatusContract = StatusContract {
     fields: &[],
     mode: StatusMode::Force,
 };
-
-/// The pause between two looks at the routes of a port that is to close, and the longest wait for them.
-const CLOSING: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(20));
 
 pub(super) struct PortController(pub Index);
 
@@ -66,6 +65,7 @@ pub(super) struct PortEffects {
     index: Index,
     sync: Arc<Fleets>,
     handshakes: Handshakes,
+    shared: SharedWriter,
     controller: String,
     /// The embedded certificates of each Gateway, so that a change of one listener reads only its own Secret.
     bundles: Arc<Mutex<BTreeMap<Key, Bundles>>>,
@@ -74,6 +74,10 @@ pub(super) struct PortEffects {
 impl PortEffects {
     pub(super) fn new(index: Index, sync: Arc<Fleets>, handshakes: Handshakes, controller: String) -> Self {
         Self {
+            shared: SharedWriter {
+                index: index.clone(),
+                sync: Arc::clone(&sync),
+            },
             index,
             sync,
             handshakes,
@@ -193,45 +197,41 @@ impl PortEffects {
                 retry: CLOSING.1,
             });
         }
-        let is_refused = done
-            .list_errors()
-            .all(|error| error.class == TykErrorClass::Refused);
-        Ok(match done.is_clean() {
-            true => Outcome::Done,
-            false => Outcome::Failed {
-                class: ErrorClass::Transient,
-                retry: (!is_refused).then_some(CERTIFICATE_RETRY),
-            },
-        })
+        Ok(judge_job(&done))
+    }
+
+    async fn converge(
+        &self,
+        owner: &Owner,
+        gateway: &Key,
+        plan: &Answer<PortDemand>,
+    ) -> Result<Outcome, TykError> {
+        match plan {
+            Answer::Pending(..) => {}
+            Answer::Known(PortDemand::Keep) => self.sync.keep(&Untouched {
+                owner: owner.clone(),
+                kept: Vec::new(),
+                busy: Vec::new(),
+            }),
+            Answer::Known(PortDemand::Serve(ports)) => return self.serve(owner, ports).await,
+            Answer::None | Answer::Known(PortDemand::None) => self.retire(gateway).await,
+        }
+        Ok(Outcome::Done)
     }
 
     /// Returns whether all port APIs are gone that the Gateway's job for its own Tyk does not write.
     async fn remove_unwanted(&self, own: &Connection, written: &Job) -> bool {
         let mut is_done = true;
-        for (connection, mut ids) in self.sync.known_ids(&written.owner.route) {
-            let mut job = Job::new(written.owner.clone());
-            if connection.tyk() == own.tyk() {
-                ids.retain(|id| written.apis.iter().all(|api| *api.id != **id));
-            } else {
-                job.wanted_elsewhere = written
-                    .apis
-                    .iter()
-                    .map(|api| (own.digest(), api.id.to_string()))
-                    .collect();
-            }
-            if ids.is_empty()
-                || self
-                    .index
-                    .is_plane_gone(&connection.context, &connection.digest())
-            {
-                continue;
-            }
-            job.remove = ids.into_iter().collect();
+        for Leftovers { connection, job } in list_leftovers(&self.sync, &self.index, own, written) {
             self.await_routes(&connection).await;
             is_done &= self.sync.submit(&connection, job).await.remaining.is_empty();
         }
         is_done
     }
+}
+
+fn has_changed<T: PartialEq>(planned: &Answer<T>, now: &Answer<T>) -> bool {
+    now != planned && !matches!(now, Answer::Pending(..))
 }
 
 /// Lists the certificates that Tyk does not serve after a job.
@@ -264,7 +264,7 @@ impl Effects<PortController> for PortEffects {
     fn on_gone(&self, namespace: &str, name: &str) {
         let effects = self.clone();
         let gateway = Key::new(namespace, name);
-        tokio::spawn(async move { effects.retire(&gateway).await });
+        tokio::spawn(async move { tokio::join!(effects.retire(&gateway), effects.shared.retire(&gateway)) });
     }
 
     async fn perform(
@@ -281,33 +281,32 @@ impl Effects<PortController> for PortEffects {
             route: gateway.to_port_owner(),
             uid: String::new(),
         };
-        match plan {
-            Answer::Pending(..) => {}
-            Answer::Known(PortDemand::Keep) => self.sync.keep(&Untouched {
-                owner,
-                kept: Vec::new(),
-                busy: Vec::new(),
-            }),
-            Answer::Known(PortDemand::Serve(ports)) => {
-                let is_outdated = || matches!(self.index.ports(&gateway), now if now != *plan && !matches!(now, Answer::Pending(..)));
-                let served = tokio::select! {
-                    biased;
-                    served = self.serve(&owner, ports) => served,
-                    () = self.index.await_outdated(&owner.route, is_outdated) => return Err(outdated_error()),
+        let shared = self.index.shared(&gateway);
+        let is_outdated = || {
+            has_changed(plan, &self.index.ports(&gateway))
+                || has_changed(&shared, &self.index.shared(&gateway))
+        };
+        let both = try_join(
+            self.converge(&owner, &gateway, plan),
+            self.shared.converge(&owner, &gateway, &shared).map(Ok),
+        );
+        let served = tokio::select! {
+            biased;
+            served = both => served,
+            () = self.index.await_outdated(&owner.route, is_outdated) => return Err(outdated_error()),
+        };
+        match served {
+            Ok((Outcome::Done, outcome) | (outcome, _)) => Ok(outcome),
+            Err(error) => {
+                let class = match error.class {
+                    TykErrorClass::Fenced => ErrorClass::Shutdown,
+                    // The Secret has changed, and the index is about to read it.
+                    TykErrorClass::NoConnection => ErrorClass::NotReady,
+                    _ => ErrorClass::Transient,
                 };
-                return served.map_err(|error| {
-                    let class = match error.class {
-                        TykErrorClass::Fenced => ErrorClass::Shutdown,
-                        // The Secret has changed, and the index is about to read it.
-                        TykErrorClass::NoConnection => ErrorClass::NotReady,
-                        _ => ErrorClass::Transient,
-                    };
-                    ReconcileError::new(class, error.message)
-                });
+                Err(ReconcileError::new(class, error.message))
             }
-            Answer::None | Answer::Known(PortDemand::None) => self.retire(&gateway).await,
         }
-        Ok(Outcome::Done)
     }
 
     async fn undo(

@@ -45,7 +45,7 @@ impl RouteQueues {
                     .grpc
                     .iter()
                     .for_each(|queue| queue.push_name(namespace, name)),
-                KeyKind::PortOwner => self.ports.push_name(namespace, name),
+                KeyKind::PortOwner | KeyKind::SharedOwner => self.ports.push_name(namespace, name),
                 KeyKind::PolicyOwner => self
                     .policies
                     .iter()

@@ -25,6 +25,7 @@ use super::{
     httproute::{self, RouteController, RouteEffects, RouteKind},
     listenerset::{self, ListenerSetController},
     managed::{self, ManagedController},
+    memory_gauge::MemoryGauge,
     ports::{self, PortController, PortEffects},
     route_queues::RouteQueues,
     status_gauges::StatusGauges,
@@ -186,6 +187,8 @@ impl Wiring<'_> {
             .listen(self.gauges.follow_index(self.index.clone(), self.caches.clone()));
         self.index
             .listen(CertificateGauge::new(&self.context.metrics).follow_index(self.index.clone()));
+        self.index
+            .listen(MemoryGauge::new(&self.context.metrics).follow_index(self.index.clone()));
         self.index.listen(Box::new(move |changes| {
             changes
                 .classes

@@ -23,7 +23,7 @@ use crate::{
     objects::{AuthenticationFilter, Event, Key, KeyKind, Kind},
     verdict::{
         Changes, ClassVerdict, Connection, ContextVerdict, DefinitionVerdict, GatewayVerdict,
-        ListenerSetVerdict, PolicyVerdict, PortDemand, RouteVerdict,
+        ListenerSetVerdict, PolicyVerdict, PortDemand, RouteVerdict, shared::SharedDemand,
     },
 };
 
@@ -166,6 +166,19 @@ impl Index {
         })
     }
 
+    /// Returns the shared APIs of a Gateway; `None` if the Gateway is not found or its class is not ours.
+    pub(crate) fn shared(&self, key: &Key) -> Answer<SharedDemand> {
+        let cached = |caches: &Caches| cached_revision(&caches.gateways, key);
+        self.query(Kind::Gateway, key, cached, |model| {
+            Some(&model.gateway(key)?.shared)
+        })
+    }
+
+    /// Returns the shared APIs that belong to the present verdicts of the routes, also while the Gateway waits for a read.
+    pub(crate) fn peek_shared(&self, key: &Key) -> Option<SharedDemand> {
+        Some(self.0.state.lock().model().gateway(key)?.shared.clone())
+    }
+
     /// Whether the cache or the model has this route, of any controller, or the Gateway of this port owner is ours; `None`
     /// until the routes are known.
     pub fn exists(&self, route: &Key) -> Option<bool> {
@@ -201,7 +214,7 @@ impl Index {
         self.0.state.lock().model().is_route_held(route)
     }
 
-    /// Lists the routes and port owners that want or keep APIs in a Tyk, and the routes whose verdict waits for an unread
+    /// Lists the routes and Gateways that want or keep APIs in a Tyk, and the routes whose verdict waits for an unread
     /// object; `None` until the routes are known.
     pub(crate) fn list_served(&self, connection: &Connection) -> Option<BTreeSet<Key>> {
         if !*self.0.ready.borrow() {
@@ -220,12 +233,17 @@ impl Index {
                 || model.is_route_held(key)
                 || state.is_blocked(Kind::of_route(key), key)
         });
-        let gateways = model.gateways().filter(|(key, verdict)| {
+        let gateways = model.gateways();
+        let gateways = gateways.filter(|(key, _)| model.gateway_connection(key).is_some_and(is_there));
+        let owners = gateways.flat_map(|(key, verdict)| {
             let may_have_ports =
                 verdict.ports.find_served().is_some() || state.is_blocked(Kind::Gateway, key);
-            may_have_ports && model.gateway_connection(key).is_some_and(is_there)
+            let shared = (!verdict.shared.list_plans().is_empty()).then(|| key.to_shared_owner());
+            may_have_ports
+                .then(|| key.to_port_owner())
+                .into_iter()
+                .chain(shared)
         });
-        let owners = gateways.map(|(key, _)| key.to_port_owner());
         Some(routes.map(|(key, _)| key.clone()).chain(owners).collect())
     }
 

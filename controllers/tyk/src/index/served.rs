@@ -159,6 +159,17 @@ impl Index {
         )
     }
 
+    /// Whether a route that Tyk has not confirmed yet may still have documents that use the shared APIs of a Gateway.
+    pub(crate) fn has_unsettled_user(&self, gateway: &Key) -> bool {
+        self.list_unsettled().iter().any(|route| match &route.confirmed {
+            Some(old) => {
+                let mut users = old.apis.iter().filter(|plan| plan.find_shared_use().is_some());
+                old.keep.contains_key(gateway) || users.any(|plan| plan.gateway == *gateway)
+            }
+            None => !route.recorded.is_empty(),
+        })
+    }
+
     /// Finds a route whose APIs may still reach a Service of this BackendTLSPolicy as they did before the policy.
     pub(crate) fn find_route_behind_policy(&self, policy: &Key) -> Option<Key> {
         let mut routes = self.list_unsettled().into_iter();

@@ -48,4 +48,5 @@ pub use queries::applied::AppliedDefinition;
 pub(crate) use queries::succession::Vacancy;
 pub use route::{definition::unavailable, filter::judge_filter};
 pub use stages::declared_limits::LIMITED;
+pub use stages::loads::MEMORY_LOW;
 pub use stages::recompute::{Input, Model};

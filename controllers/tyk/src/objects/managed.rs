@@ -224,18 +224,31 @@ impl ContainerSettings {
             resources: (resources.is_set() && !resources.has_problems()).then(|| resources.value.clone()),
         }
     }
+
+    /// Returns the memory limit in bytes. Kubernetes takes zero for no limit.
+    pub(crate) fn find_memory_limit(&self) -> Option<u64> {
+        let bytes = read_quantity(self.resources.as_ref()?.pointer("/limits/memory")?)?;
+        Some(bytes as u64).filter(|bytes| *bytes > 0)
+    }
 }
 
 /// The API server answers any other value with an internal error that names no field.
 fn is_quantity(value: &Value) -> bool {
-    const UNITS: [&str; 16] = [
-        "", "n", "u", "m", "k", "M", "G", "T", "P", "E", "Ki", "Mi", "Gi", "Ti", "Pi", "Ei",
-    ];
+    value.is_null() || read_quantity(value).is_some()
+}
+
+fn read_quantity(value: &Value) -> Option<f64> {
+    const DECIMAL: [&str; 10] = ["n", "u", "m", "", "k", "M", "G", "T", "P", "E"];
+    const BINARY: [&str; 6] = ["Ki", "Mi", "Gi", "Ti", "Pi", "Ei"];
     let Some(text) = value.as_str().map(str::trim) else {
-        return value.is_number() || value.is_null();
+        return value.as_f64();
     };
-    let mut numbers = UNITS.iter().filter_map(|unit| text.strip_suffix(unit));
-    numbers.any(|number| number.parse::<f64>().is_ok_and(f64::is_finite))
+    let decimal = DECIMAL.into_iter().zip((-3..).map(|power| 1000_f64.powi(power)));
+    let binary = BINARY.into_iter().zip((1..).map(|power| 1024_f64.powi(power)));
+    decimal.chain(binary).find_map(|(unit, factor)| {
+        let number: f64 = text.strip_suffix(unit)?.parse().ok()?;
+        number.is_finite().then_some(number * factor)
+    })
 }
 
 fn read_switch(at: Field<'_>) -> Option<bool> {

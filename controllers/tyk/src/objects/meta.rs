@@ -42,6 +42,8 @@ pub enum KeyKind {
     GrpcRoute,
     /// A Gateway as the owner of its port APIs.
     PortOwner,
+    /// A Gateway as the owner of the APIs that its routes share.
+    SharedOwner,
     /// A SecurityPolicy as the owner of its documents.
     PolicyOwner,
 }
@@ -60,6 +62,8 @@ impl KeyKind {
         match self {
             Self::Plain | Self::GrpcRoute => None,
             Self::PortOwner => Some("gateway:"),
+            // An operator of format 5 reads this as a missing Gateway, and so rewrites the routes before it removes these APIs.
+            Self::SharedOwner => Some("gateway:shared:"),
             Self::PolicyOwner => Some("policy:"),
         }
     }
@@ -119,7 +123,7 @@ impl Key {
 
     /// Reads a [stored name](KeyParts::stored_name) of any owner but a GRPCRoute, whose kind is stored beside its name.
     pub(crate) fn from_stored(namespace: impl Into<String>, stored: &str) -> Self {
-        let (kind, name) = [KeyKind::PortOwner, KeyKind::PolicyOwner]
+        let (kind, name) = [KeyKind::SharedOwner, KeyKind::PortOwner, KeyKind::PolicyOwner]
             .into_iter()
             .find_map(|kind| Some((kind, stored.strip_prefix(kind.stored_prefix()?)?)))
             .unwrap_or((KeyKind::Plain, stored));
@@ -131,7 +135,7 @@ impl Key {
         match self.kind {
             KeyKind::Plain => "HTTPRoute",
             KeyKind::GrpcRoute => "GRPCRoute",
-            KeyKind::PortOwner => "Gateway",
+            KeyKind::PortOwner | KeyKind::SharedOwner => "Gateway",
             KeyKind::PolicyOwner => "SecurityPolicy",
         }
     }
@@ -170,9 +174,14 @@ impl Key {
         self.with_kind(KeyKind::PortOwner)
     }
 
-    /// Returns the Gateway of a port owner; `None` for any other key.
+    /// Returns the key under which this Gateway owns its shared APIs.
+    pub fn to_shared_owner(&self) -> Self {
+        self.with_kind(KeyKind::SharedOwner)
+    }
+
+    /// Returns the Gateway of an owner of port APIs or shared APIs; `None` for any other key.
     pub fn find_gateway(&self) -> Option<Self> {
-        (self.kind == KeyKind::PortOwner).then(|| self.with_kind(KeyKind::Plain))
+        matches!(self.kind, KeyKind::PortOwner | KeyKind::SharedOwner).then(|| self.with_kind(KeyKind::Plain))
     }
 
     /// A cluster-scoped name.
@@ -310,6 +319,7 @@ mod tests {
         let keys = [
             (edge.clone(), "edge", "HTTPRoute n/edge"),
             (edge.to_port_owner(), "gateway:edge", "Gateway n/edge"),
+            (edge.to_shared_owner(), "gateway:shared:edge", "Gateway n/edge"),
             (Key::new("n", "home"), "home", "HTTPRoute n/home"),
             (edge.to_policy_owner(), "policy:edge", "SecurityPolicy n/edge"),
         ];

@@ -34,3 +34,13 @@ pub(crate) const STATUS_HEADER: &str = "X-Routewright-Status";
 /// The length at which Tyk cuts the attributes of a span. The span of a call to a backend has the whole URL, and no setting
 /// removes its query. So the part before the request's path is made at least this long.
 pub(crate) const SPAN_TEXT: usize = 100;
+
+/// The error as which Tyk's metrics see an observed redirect. No standard assigns this status.
+pub(crate) const REDIRECT_CODE: u16 = 587;
+/// The labels that differ between the redirects of a Gateway, each with the request header that has its value.
+pub(crate) const REDIRECT_LABELS: [(&str, &str); 4] = [
+    (ROUTE_LABELS[0], "X-Routewright-Namespace"),
+    (ROUTE_LABELS[1], "X-Routewright-Route"),
+    (ROUTE_LABELS[2], "X-Routewright-Kind"),
+    ("api_id", "X-Routewright-Api"),
+];

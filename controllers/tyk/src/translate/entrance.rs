@@ -33,6 +33,9 @@ const PER_SEGMENT: usize = 4;
 /// The distance between a host and a host with one more label.
 const PER_LABEL: usize = PER_SEGMENT * (MAX_SEGMENTS + 1) + 1;
 
+/// The listen path of an internal API that has an upstream `tyk://`. Tyk fails on a `%` of the decoded path behind the listen path.
+const WHOLE_PATH: &str = "/{rest:(?s:.*)}";
+
 /// Adjusts the `server` that the plan would have without extensions.
 pub(super) fn set_entrance(server: &mut Map<String, Value>, plan: &ApiPlan, ranked: &RankedApi, id: &str) {
     let mut set = |key: &str, value: Value| server.insert(key.to_owned(), value);
@@ -67,6 +70,13 @@ pub(super) fn set_entrance(server: &mut Map<String, Value>, plan: &ApiPlan, rank
             }
         }
         Entrance::Internal => {
+            if let Role::ServerName(port) = ranked.role {
+                // The domain stays literal. A listen path of its own keeps Tyk from seeing a collision.
+                set("listenPath", json!({"value": format!("/{id}"), "strip": false}));
+                set("port", port.into());
+                set("protocol", "https".into());
+                return;
+            }
             // Tyk renames internal APIs too if two have the same domain and listen path.
             set(
                 "customDomain",
@@ -74,6 +84,9 @@ pub(super) fn set_entrance(server: &mut Map<String, Value>, plan: &ApiPlan, rank
             );
             let path = match &ranked.role {
                 Role::Leaf(leaf) if !leaf.keeps_path => return,
+                Role::Leaf(leaf) if leaf.is_scripted_redirect() => WHOLE_PATH,
+                // A Dashboard may refuse a path that another API has.
+                Role::Redirector => &format!("/{id}"),
                 // The paths of a definition lie below the listen path, whether or not Tyk strips it.
                 Role::Leaf(_) if plan.base.is_some() => &plan.path,
                 Role::Dispatcher(_) => selector::DISPATCHER_PATH,
@@ -186,6 +199,13 @@ fn choose_template(plan: &ApiPlan, kind: PathKind, role: &Role) -> Template {
                 (None, true) => "a^/|(?s:.*%)?".to_owned(),
                 (None, false) => format!("{rewritten}|{folder}(?:/(?s:.*%)?|$)"),
             })
+        }
+        Role::Leaf(leaf) if leaf.is_scripted_redirect() && kind == PathKind::Prefix => {
+            if folder.is_empty() {
+                root("a^/|(?s:.*)".to_owned())
+            } else {
+                (plan.path.clone(), "/(?s:.*)|$".to_owned())
+            }
         }
         // A version in the path begins behind the listen path.
         Role::Forwarder(_) if kind == PathKind::Prefix && folder.is_empty() => root("a^/|".to_owned()),

@@ -1,4 +1,4 @@
-//! Writes the steps on the way of a mirrored request. Each step is a script in the folder `mirror`.
+//! Writes the steps on the way of a mirrored request. Their scripts are in the folder `mirror`.
 
 use serde_json::{Value, json};
 
@@ -11,11 +11,12 @@ use crate::verdict::ranked::Mirroring;
 
 pub(super) fn apply_step(root: &mut JsonMap, step: &Mirroring) -> Result<(), Refusal> {
     match step {
-        Mirroring::Source { relay, sinks } => {
-            let sink = |(path, (part, whole)): &(String, (u32, u32))| json!({"path": path, "part": part, "whole": whole});
-            let data = json!({"relay": relay, "sinks": sinks.iter().map(sink).collect::<Value>()});
+        Mirroring::Source { relay, decoder } => {
+            let data = json!({"relay": relay, "decoder": decoder});
             add_script(root, include_str!("mirror/source.js"), data)
         }
+        Mirroring::Original(_) | Mirroring::Detach => Ok(()),
+        Mirroring::Decoder => add_script(root, include_str!("mirror/decoder.js"), Value::Null),
         Mirroring::Relay(port) => {
             // A script's calls use the proxy of its API.
             object(object(root, EXTENSION)?, "upstream")?.insert("proxy".to_owned(), build_own_proxy(*port));
@@ -26,7 +27,7 @@ pub(super) fn apply_step(root: &mut JsonMap, step: &Mirroring) -> Result<(), Ref
             let answer = find_global(object(root, EXTENSION)?, RESPONSE_HEADERS)?;
             set_header(answer, "Content-Length", "0");
             answer.insert("remove".to_owned(), json!(["Location"]));
-            add_script(root, include_str!("mirror/sink.js"), Value::Null)
+            Ok(())
         }
     }
 }

@@ -48,6 +48,7 @@ pub use certain::is_surely_translatable;
 pub(crate) use closed_copy::close_copy;
 pub(crate) use port::{CERTIFICATES, list_embedded};
 pub use port::{identify_port, translate_port};
+pub(crate) use redirect::identify_redirector;
 pub(super) use rewrite::has_group_reference;
 pub use stamp::{Owner, stamp};
 pub use upstream::UNRESOLVED;

@@ -23,7 +23,8 @@ use crate::{
 type Labels = Vec<(&'static str, String)>;
 
 pub(super) fn apply_observation(extension: &mut JsonMap, plan: &ApiPlan) -> Result<(), Refusal> {
-    if plan.observation == ObservationLevel::None {
+    let role = plan.ranked.as_ref().map(|ranked| &ranked.role);
+    if plan.observation == ObservationLevel::None || matches!(role, Some(Role::ServerName(_))) {
         return Ok(());
     }
     let labels = list_labels(plan);
@@ -63,10 +64,11 @@ pub(super) fn copy_observation(extension: &mut JsonMap, shown: &Value) -> Result
 /// An API that stands in front of several routes, or of none, names only its Gateway.
 fn list_labels(plan: &ApiPlan) -> Labels {
     let (gateway, route) = (&plan.gateway, &plan.route);
-    let is_shared = matches!(
-        plan.ranked.as_ref().map(|ranked| &ranked.role),
-        Some(Role::Selector(_) | Role::Dispatcher(_) | Role::Guard | Role::ClientGuard(_))
-    );
+    let is_shared = route.find_gateway().is_some()
+        || matches!(
+            plan.ranked.as_ref().map(|ranked| &ranked.role),
+            Some(Role::Selector(_) | Role::Dispatcher(_) | Role::Guard | Role::ClientGuard(_))
+        );
     let of_gateway = GATEWAY_LABELS
         .into_iter()
         .zip([gateway.namespace.as_str(), &gateway.name]);

@@ -1,7 +1,11 @@
 // Answers with a redirect that keeps the request's path and query as they were sent. Settings come as data, never as code.
 var rw = {
   DoProcessRequest: function (request, session, spec) {
-    var to = spec.config_data;
+    var own = spec.config_data;
+    if (!request.Headers[own.header]) {
+      return JSON.stringify({Request: {URL: "/", IgnoreBody: true, ReturnOverrides: {ResponseCode: 404, ResponseBody: "Not Found"}}});
+    }
+    var to = JSON.parse(request.Headers[own.header][0]);
     var url = /^(?:[a-z][a-z0-9+.-]*:\/\/[^\/?]*)?([^?]*)([\s\S]*)$/i.exec(request.RequestURI);
     var path = to.path || "";
     if (!to.whole) {
@@ -19,7 +23,13 @@ var rw = {
       var host = to.host || /^(\[[^\]]*\]|[^:]*)/.exec(request.Headers.Host[0])[1];
       origin = to.scheme + "://" + host + (to.port ? ":" + to.port : "");
     }
-    var answer = {ResponseCode: to.status, ResponseBody: " ", ResponseHeaders: {Location: origin + path + url[2]}};
-    return JSON.stringify({Request: {URL: "/", IgnoreBody: true, ReturnOverrides: answer}});
+    var headers = {Location: origin + path + url[2]};
+    (to.remove || []).forEach(function (name) { delete headers[name]; });
+    Object.keys(to.set || {}).forEach(function (name) { headers[name] = to.set[name]; });
+    // The metrics read the route from these headers, so none of the client's may stay.
+    var labels = {};
+    (own.labels || []).forEach(function (name, index) { labels[name] = (to.labels || [])[index] || ""; });
+    var answer = {ResponseCode: own.error || to.status, ResponseBody: own.error ? String(to.status) : " ", ResponseHeaders: headers};
+    return JSON.stringify({Request: {URL: "/", IgnoreBody: true, SetHeaders: labels, ReturnOverrides: answer}});
   }
 };

@@ -77,11 +77,22 @@ pub(super) fn apply_role(
             leaf.as_ref().map_or(Ok(()), |leaf| set_upstream(extension, leaf))
         }
         Role::Guard | Role::ClientGuard(_) => answer_not_found(extension, plan),
+        Role::ServerName(_) => end_requests(extension),
+        Role::Redirector => {
+            end_requests(extension)?;
+            redirect::apply_redirector(root, plan)
+        }
     }
 }
 
 fn set_upstream(extension: &mut JsonMap, id: &str) -> Result<(), Refusal> {
     object(extension, "upstream")?.insert("url".to_owned(), format!("tyk://{id}").into());
+    Ok(())
+}
+
+/// Keeps an API without a backend from calling any host.
+fn end_requests(extension: &mut JsonMap) -> Result<(), Refusal> {
+    object(extension, "upstream")?.insert("proxy".to_owned(), upstream::build_dead_proxy());
     Ok(())
 }
 

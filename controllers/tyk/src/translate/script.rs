@@ -8,13 +8,16 @@ use super::{
     edit::{JsonMap, find_global},
 };
 
+/// Drops the libraries that Tyk loads into every engine. Tyk copies the whole engine for each request.
+const PRELUDE: &str = "_ = TykJS = undefined;\n";
+
 /// Runs the function `rw` of a script for every method, after all other middleware. Tyk reads plugins from files only, but an
 /// API has one engine for all its scripts, so a virtual endpoint on a path that nothing matches defines the plugin.
 pub(super) fn add_script(root: &mut JsonMap, script: &str, data: Value) -> Result<(), Refusal> {
     let carrier = json!({"get": {"operationId": "script", "responses": {"default": {"description": ""}}}});
     object(root, "paths")?.insert("/a^".to_owned(), carrier);
     let extension = object(root, EXTENSION)?;
-    let body = json!(ByteString(script.into()));
+    let body = json!(ByteString([PRELUDE, script].concat().into()));
     let endpoint = json!({"virtualEndpoint": {"enabled": true, "functionName": "none", "body": body}});
     object(object(extension, "middleware")?, "operations")?.insert("script".to_owned(), endpoint);
     let settings = find_global(extension, "pluginConfig")?;

@@ -8,6 +8,7 @@
 mod changes;
 pub mod partner;
 pub mod ranked;
+pub mod shared;
 mod target;
 
 use std::{
@@ -175,6 +176,10 @@ pub struct GatewayVerdict {
     pub demand: PlaneDemand,
     /// The port APIs that the Gateway needs.
     pub ports: PortDemand,
+    /// The shared APIs that its routes need.
+    pub shared: shared::SharedDemand,
+    /// `None` unless the Gateway has a managed data plane with a memory limit.
+    pub memory: Option<shared::MemoryEstimate>,
 }
 
 /// What the controller `tyk-ports` does for a Gateway.
@@ -449,7 +454,7 @@ pub struct PolicyVerdict {
 }
 
 /// The plan of one Tyk OAS API: all inputs of its document.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ApiPlan {
     /// The route that it serves.
     pub route: Key,

@@ -21,6 +21,9 @@ pub(crate) const MAX_LISTEN_PATTERN: usize = 200;
 /// The number of equal slices that weighted branches share.
 pub(crate) const SLICES: u32 = 4_096;
 
+/// Begins the listen path of a route's hop.
+pub(crate) const HOP_PATH: &str = "/rw-";
+
 /// Stands for every host that is the id of an API. A client that sends `GET tyk://<id>/path` to any open API gets the API with
 /// that id, whatever its port and listen path. The id is then the request's host, so a guard for such hosts stops this.
 pub(crate) const ID_HOSTS: &str = "gwapi-*";
@@ -120,6 +123,10 @@ pub enum Role {
     Guard,
     /// Takes no request. Makes its port demand a client certificate from one of these CAs, each as PEM, or only ask for one.
     ClientGuard(Arc<[String]>),
+    /// Takes no request. Has its host as a literal domain on this port, so that a handshake tries no pattern of another host.
+    ServerName(u16),
+    /// Answers with the redirect that a leaf has described in a header.
+    Redirector,
 }
 
 impl Role {
@@ -134,7 +141,10 @@ impl Role {
     pub fn name(&self) -> &'static str {
         match self {
             Self::Leaf(leaf) if leaf.share == PathShare::Shortcut => "shortcut",
+            Self::Leaf(leaf) if leaf.mirroring.as_ref().is_some_and(Mirroring::is_shared) => "mirror",
             Self::Leaf(_) => "leaf",
+            Self::ServerName(_) => "server-name",
+            Self::Redirector => "redirector",
             Self::Forwarder(_) | Self::QueryCarrier(..) => "forwarder",
             Self::Selector(_) => "selector",
             Self::Preflight(..) => "preflight",
@@ -237,21 +247,40 @@ pub struct NewSessions {
     pub pods: Vec<(String, Target)>,
 }
 
-/// A step on the way of a mirrored request. A script's own call waits for the answer, cannot send bytes and follows redirects,
-/// so a copy travels from the source through a hop with a time limit to the relay, and from there to the mirror's sink.
+/// A step on the way of a mirrored request. A script's own call waits for the answer, cannot send bytes and follows redirects, so
+/// a copy takes several steps:
+///
+/// ```text
+///  leaf ──▶ Source ──▶ Original ──▶ backend
+///             └─▶ Detach ──▶ Relay ──▶ Decoder ──▶ Sink ──▶ mirror
+/// ```
+///
+/// `Original` and `Sink` belong to the route, and the others to the Gateway.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Mirroring {
-    /// Proxies to the rule's backends, after it has posted the copies to the URL `relay`.
+    /// Posts the copies, and passes the request on. The first segment of the path names the route's hops.
     Source {
-        /// Leads to the relay, and stops waiting for it.
+        /// The URL of `Detach`.
         relay: String,
-        /// The path of each sink, with numerator and denominator of its share.
-        sinks: Vec<(String, (u32, u32))>,
+        /// The path of `Decoder`.
+        decoder: String,
     },
-    /// Sends a copy to its sink on this port, and waits in place of the client.
+    /// Proxies the request to the rule's backends. The source calls it in this protocol.
+    Original(Transport),
+    /// Calls the relay, and stops waiting for it.
+    Detach,
+    /// Sends a copy to the decoder on this port, and waits in place of the client.
     Relay(u16),
+    /// Restores the body of a copy.
+    Decoder,
     /// Proxies a copy to the mirror.
     Sink,
+}
+
+impl Mirroring {
+    fn is_shared(&self) -> bool {
+        !matches!(self, Self::Original(_) | Self::Sink)
+    }
 }
 
 /// One match of a leaf.
@@ -266,6 +295,13 @@ pub struct Way {
 }
 
 impl Leaf {
+    /// Whether the leaf passes its requests to the Gateway's API for redirects.
+    pub(crate) fn is_scripted_redirect(&self) -> bool {
+        self.location
+            .as_ref()
+            .is_some_and(|location| location.is_scripted)
+    }
+
     /// Whether the leaf tests conditions that need Tyk's context variables.
     pub fn needs_variables(&self) -> bool {
         let is_rewritten = self.rejects_misses || self.ways.iter().any(|way| way.target.is_some());
@@ -350,7 +386,7 @@ pub struct Location {
     pub port: Option<u16>,
     /// `None` keeps the request's path.
     pub path: Option<PathRewrite>,
-    /// A script builds the location, so that path and query stay as they were sent.
+    /// The Gateway's shared script builds the location, so that path and query stay as they were sent.
     pub is_scripted: bool,
 }
 

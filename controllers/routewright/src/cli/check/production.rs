@@ -1,10 +1,10 @@
 //! Advises on what managed Gateways lack for production. Every finding is a warning at most, so no exit code depends on it. Pure.
 
-use routewright_tyk::objects::Key;
+use routewright_tyk::{model::MEMORY_LOW, objects::Key};
 use serde_json::Value;
 
 use crate::cli::{
-    diagnosis::{find_class_context, link::Link, operator::Installation},
+    diagnosis::{conditions::find_condition, find_class_context, link::Link, operator::Installation},
     output::count_noun,
     snapshot::{Fields, Gap, Snapshot, kinds},
 };
@@ -19,6 +19,8 @@ struct GatewayContexts<'a> {
     gateway: Key,
     class: &'a Value,
     own: &'a Value,
+    /// The Gateway's condition while its routes are near the memory limit.
+    memory_low: Option<&'a Value>,
 }
 
 impl GatewayContexts<'_> {
@@ -104,6 +106,7 @@ pub(super) fn check_production(
     let of_operators = operators.into_iter().map(judge_replicas);
     of_operators
         .chain(ADVICE.iter().map(|advice| advise(advice, &gateways)))
+        .chain(gateways.iter().filter_map(warn_of_memory).take(MAX_NAMED))
         .collect()
 }
 
@@ -134,10 +137,20 @@ fn list_managed<'a>(snapshot: &'a Snapshot, namespace: &str) -> Result<Vec<Gatew
                 gateway: gateway.key(),
                 class,
                 own,
+                memory_low: find_condition(gateway.items("status.conditions"), MEMORY_LOW),
             });
         }
     }
     Ok(found)
+}
+
+fn warn_of_memory(contexts: &GatewayContexts<'_>) -> Option<Link> {
+    let subject = format!("Memory of Gateway {}", contexts.gateway);
+    Some(Link::warning(
+        subject,
+        "NearMemoryLimit",
+        contexts.memory_low?.text("message"),
+    ))
 }
 
 fn judge_replicas(operator: &Installation<'_>) -> Link {

@@ -19,7 +19,7 @@ use routewright_tyk::{
         extension::{Extension, Extensions},
         markers,
     },
-    model::INSECURE_MODE,
+    model::{INSECURE_MODE, MEMORY_LOW},
     objects::{Key, KeyKind, ListenerSet, TYK_GROUP, managed::DATA_PLANE_READY},
     sync::REPLICAS_IN_SYNC,
 };
@@ -278,6 +278,7 @@ impl Cleaner<'_> {
                     "Programmed",
                     "ResolvedRefs",
                     INSECURE_MODE,
+                    MEMORY_LOW,
                     REPLICAS_IN_SYNC,
                     DATA_PLANE_READY,
                     RECONCILED,

@@ -1,7 +1,9 @@
 //! Turns the conditions of an object into links. Works for any type of condition, also one that this build does not know.
 
 use reconcile_kit::status::progress::RECONCILING;
-use routewright_tyk::{access::demands::AUTHENTICATION, controllers::last_served::RECONCILED};
+use routewright_tyk::{
+    access::demands::AUTHENTICATION, controllers::last_served::RECONCILED, model::MEMORY_LOW,
+};
 use serde_json::Value;
 
 use super::{
@@ -19,7 +21,7 @@ pub const OUTDATED: &str = "StatusOutdated";
 pub fn judge(condition: &Value) -> Health {
     match (condition.text("type"), condition.text("status")) {
         ("Conflicted" | "PartiallyInvalid", "True") => Health::Broken,
-        ("OverlappingTLSConfig" | "Degraded" | "Stalled", "True") => Health::Warning,
+        ("OverlappingTLSConfig" | "Degraded" | "Stalled" | MEMORY_LOW, "True") => Health::Warning,
         ("Conflicted" | "PartiallyInvalid" | "OverlappingTLSConfig" | "Degraded" | "Stalled", _)
         | (_, "True") => Health::Ok,
         ("Ready" | "WebsiteExposed" | "Accepted" | "Programmed" | "ResolvedRefs", _)

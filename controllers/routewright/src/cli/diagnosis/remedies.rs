@@ -157,6 +157,7 @@ const REPLICA_STEPS: &[StepRow] = &[
 
 #[rustfmt::skip]
 const GATEWAY_STEPS: &[StepRow] = &[
+    ("NearMemoryLimit", "", Plain, "Raise spec.managed.resources.limits.memory of the OperatorContext (chart: tyk.managed.settings)."),
     ("ListenersNotValid", "", Symptom, LISTENERS),
     ("Invalid", "gateway-namespaces", Plain, "Ask the owner of the GatewayClass to allow this namespace, or use another class."),
     ("Invalid", "", Symptom, "Correct the Gateway, or its GatewayClass, as the message says."),

@@ -6,6 +6,7 @@ use reconcile_kit::{Condition, ConditionStatus, Outcome, Report};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
+pub use super::gateway_apis::{PortApi, SharedApi};
 use super::{
     access::AccessVerdict,
     buckets::Exposed,
@@ -40,6 +41,9 @@ pub struct Answer {
     /// The APIs that belong to a Gateway's port, and to no route.
     #[serde(rename = "portApis", skip_serializing_if = "Vec::is_empty")]
     pub port_apis: Vec<PortApi>,
+    /// The APIs that the redirects and mirrors of a Gateway share.
+    #[serde(rename = "sharedApis", skip_serializing_if = "Vec::is_empty")]
+    pub shared_apis: Vec<SharedApi>,
     /// The policies that Tyk would get for AuthenticationFilters.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub policies: Vec<Value>,
@@ -85,26 +89,12 @@ pub struct Api {
     pub host: Option<String>,
     /// Path of the match.
     pub path: String,
-    /// With extensions: leaf, forwarder, selector, dispatcher or guard.
+    /// With extensions: leaf, shortcut, forwarder, preflight, selector, dispatcher, guard or server-name.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub role: Option<&'static str>,
     /// Methods that are served, in upper case.
     pub methods: Vec<String>,
     /// The Tyk OAS document.
-    pub document: Value,
-}
-
-/// The API that keeps a port open, and holds its certificates.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct PortApi {
-    /// The id of the API in Tyk.
-    pub id: String,
-    /// `namespace/name` of the Gateway.
-    pub gateway: String,
-    /// The port of Tyk; left out for its main port.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub port: Option<u16>,
-    /// The Tyk OAS document. The name of a Secret replaces each embedded certificate.
     pub document: Value,
 }
 
@@ -192,6 +182,8 @@ impl Answer {
                 Object::Gateway(_) => model.gateway(key).map(|verdict| {
                     self.record_notices(*kind, key, &verdict.notices);
                     self.translate_ports(&verdict.ports);
+                    self.shared_apis
+                        .extend(verdict.shared.list_plans().iter().filter_map(SharedApi::of));
                     format_gateway(verdict, generation)
                 }),
                 Object::ListenerSet(_) => model

@@ -6,6 +6,7 @@ pub mod answer;
 mod buckets;
 mod cluster;
 mod encoding;
+mod gateway_apis;
 pub mod input;
 mod managed;
 mod objects;

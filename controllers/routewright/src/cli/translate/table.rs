@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use super::answer::{Answer, Api, ObjectEvent, PortApi};
+use super::answer::{Answer, Api, ObjectEvent};
 use crate::cli::{
     diagnosis::demands::{HEADING, RuleDemands},
     output::render_table,
@@ -32,10 +32,8 @@ pub(super) fn render(answer: &Answer) -> String {
             "API ROUTE GATEWAY HOST PATH METHODS UPSTREAM",
             answer.apis.iter().map(format_api),
         ),
-        render_table(
-            "PORTAPI GATEWAY PORT",
-            answer.port_apis.iter().map(format_port_api),
-        ),
+        render_port_apis(answer),
+        render_shared_apis(answer),
         render_table(
             "GATEWAYCLASS ACCEPTED REASON MESSAGE",
             of("GatewayClass").map(format_class),
@@ -98,9 +96,18 @@ fn render_condition(answer: &Answer, kind: &str, type_: &str) -> Option<String> 
     render_table(&heading, statuses.map(|one| format_condition(one, type_)))
 }
 
-fn format_port_api(api: &PortApi) -> Vec<String> {
-    let port = api.port.map_or("main".to_owned(), |port| port.to_string());
-    vec![api.id.clone(), api.gateway.clone(), port]
+fn render_port_apis(answer: &Answer) -> Option<String> {
+    let rows = answer.port_apis.iter().map(|api| {
+        let port = api.port.map_or("main".to_owned(), |port| port.to_string());
+        vec![api.id.clone(), api.gateway.clone(), port]
+    });
+    render_table("PORTAPI GATEWAY PORT", rows)
+}
+
+fn render_shared_apis(answer: &Answer) -> Option<String> {
+    let apis = answer.shared_apis.iter();
+    let rows = apis.map(|api| vec![api.id.clone(), api.gateway.clone(), api.role.to_owned()]);
+    render_table("SHAREDAPI GATEWAY ROLE", rows)
 }
 
 fn format_api(api: &Api) -> Vec<String> {

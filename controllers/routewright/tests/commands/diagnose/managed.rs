@@ -275,6 +275,15 @@ async fn check_advises_on_production_and_keeps_its_exit_code() {
         json!({"spec": {"managed": managed}}),
     );
     assert_eq!(advise().await, "");
+    let low = json!({"type": "routewright.dev/MemoryLow", "status": "True", "reason": "NearMemoryLimit", "message": "namespace shop needs most", "lastTransitionTime": "2026-01-01T00:00:00Z"});
+    let before = server.get("Gateway", "infra", "edge").unwrap()["status"]["conditions"].clone();
+    server.set_status("Gateway", "infra", "edge", json!({"conditions": [low]}));
+    assert_eq!(advise().await, "NearMemoryLimit");
+    terminal
+        .run("check --pre")
+        .await
+        .has(0, &["Memory of Gateway infra/edge", "namespace shop needs most"]);
+    server.set_status("Gateway", "infra", "edge", json!({"conditions": before}));
     // When the Gateway's own context takes them back, then only a Redis of the class still counts
     let mut own = tyk_objects::context("own", "");
     own["metadata"]["namespace"] = json!("infra");

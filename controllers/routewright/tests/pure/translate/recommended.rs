@@ -48,7 +48,9 @@ fn describe(answer: &Answer) -> String {
         .port_apis
         .iter()
         .map(|api| (&api.id, Some("port"), &api.document));
-    for (id, role, document) in of_routes.chain(of_ports) {
+    let shared = answer.shared_apis.iter();
+    let shared = shared.map(|api| (&api.id, Some(api.role), &api.document));
+    for (id, role, document) in of_routes.chain(of_ports).chain(shared) {
         let document = serde_saphyr::to_string(document).unwrap();
         write!(text, "\n=== {id}: {}\n{document}", role.unwrap_or_default()).unwrap();
     }

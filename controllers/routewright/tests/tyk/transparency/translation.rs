@@ -70,6 +70,8 @@ impl Translation {
                 .push(id.clone());
             documents.insert(id, api["document"].take());
         }
+        let shared = items(&printed["sharedApis"]);
+        documents.extend(shared.map(|api| (text(&api["id"]).to_owned(), api["document"].clone())));
         let read_conditions = |object: &Value| {
             let holders = items(&object["status"]["parents"]).chain([&object["status"]]);
             let conditions = holders.flat_map(|holder| items(&holder["conditions"]));

@@ -327,7 +327,8 @@ fn tyk_stores_a_scripted_redirect_whole_and_no_text_of_the_route_is_in_its_scrip
         let find_script = |site: &Site| {
             let plans = &site.cluster.verdict("red/r").apis;
             assert_eq!(plans.len(), 2, "the leaf, and the guard for ids");
-            let document = translate(&plans[0]).unwrap().document;
+            let (_, gateway) = site.cluster.model.gateways().next().unwrap();
+            let document = translate(&gateway.shared.list_plans()[0]).unwrap().document;
             document["x-tyk-api-gateway"]["middleware"]["operations"]["script"]["virtualEndpoint"]["body"]
                 .clone()
         };

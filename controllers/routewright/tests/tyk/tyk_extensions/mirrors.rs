@@ -344,7 +344,7 @@ fn a_paused_route_keeps_the_apis_of_its_mirrors() {
     cluster.set([paused]);
     let kept = cluster.verdict("red/r").keep.values().next().unwrap();
     assert!(
-        ids.len() == 6 && ids.iter().all(|id| kept.contains(id)),
+        ids.len() == 4 && ids.iter().all(|id| kept.contains(id)),
         "{ids:?} {kept:?}"
     );
 }

@@ -5,14 +5,20 @@ use std::{
     collections::BTreeMap,
     io::{Read as _, Write as _},
     net::TcpStream,
+    panic::{AssertUnwindSafe, catch_unwind, resume_unwind},
     process::{Child, Command, Stdio},
+    sync::atomic::{AtomicBool, Ordering},
     time::{Duration, Instant},
 };
 
 use fake_apiserver::ApiServer;
 use reconcile_kit::{metrics::Metrics, run::leadership::Leadership};
 use routewright::app::{App, Overrides};
-use routewright_tyk::{Settings, controllers};
+use routewright_tyk::{
+    Settings,
+    client::http::{Limits, Pools},
+    controllers,
+};
 use routewright_tyk_double::{self as double, Fault};
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
@@ -25,6 +31,7 @@ use crate::{
     support,
     tyk_gateway::{Given, PORTS, Switches, TykGateway, allowed_port},
     tyk_objects,
+    tyks::shorten_timings,
 };
 
 /// The credential of [`tyk_objects::secret`].
@@ -45,9 +52,33 @@ pub(crate) fn await_text(wanted: &str, look: impl Fn() -> String) {
     }
 }
 
+/// Calls `visit` from three threads while `change` runs. Returns how often each answer came.
+pub(crate) fn count_answers_during(
+    visit: impl Fn() -> String + Sync,
+    change: impl FnOnce(),
+) -> BTreeMap<String, usize> {
+    let is_done = AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        let visitors = [(); 3].map(|()| {
+            scope.spawn(|| {
+                let visits = std::iter::repeat_with(&visit).take(100_000);
+                Vec::from_iter(visits.take_while(|_| !is_done.load(Ordering::SeqCst)))
+            })
+        });
+        let ended = catch_unwind(AssertUnwindSafe(change));
+        is_done.store(true, Ordering::SeqCst);
+        let mut counts = BTreeMap::new();
+        for answer in visitors.into_iter().flat_map(|one| one.join().unwrap()) {
+            *counts.entry(answer).or_default() += 1;
+        }
+        ended.unwrap_or_else(|panic| resume_unwind(panic));
+        counts
+    })
+}
+
 /// A Redis that keeps nothing across a restart.
 pub(crate) struct Redis {
-    port: u16,
+    pub(crate) port: u16,
     process: Option<Child>,
 }
 
@@ -66,7 +97,7 @@ impl Redis {
         await_text("+PONG", || self.ask("PING").unwrap_or_default());
     }
 
-    fn ask(&self, command: &str) -> std::io::Result<String> {
+    pub(crate) fn ask(&self, command: &str) -> std::io::Result<String> {
         let mut socket = TcpStream::connect(("127.0.0.1", self.port))?;
         socket.write_all(format!("{command}\r\nQUIT\r\n").as_bytes())?;
         let mut answer = String::new();
@@ -203,12 +234,17 @@ impl Operated {
         });
         let _inside = self.runtime.enter();
         let client = self.server.client_as(support::OPERATOR);
+        let mut overrides = Overrides::default();
+        if matches!(self.tyk, Tyk::StandIn(_)) && std::env::var_os("SUITE_SHORT").is_some() {
+            let pools = Pools::new(None, Limits::default()).unwrap();
+            overrides.tyk = Some(support::reach_tyk(pools, shorten_timings()));
+        }
         let app = routewright::app::start(
             client,
             Leadership::always(),
             Metrics::default(),
             &options,
-            Overrides::default(),
+            overrides,
         );
         self.app = Some(app.unwrap());
     }

@@ -33,7 +33,7 @@ fn stored() -> Value {
     json!({"noDefaultCertificate": true})
 }
 
-fn put(site: &Operated, object: Value) {
+pub(super) fn put(site: &Operated, object: Value) {
     let [kind, namespace, name] = ["/kind", "/metadata/namespace", "/metadata/name"]
         .map(|at| object.pointer(at).unwrap().as_str().unwrap().to_owned());
     match site.server.get(&kind, &namespace, &name) {
@@ -42,14 +42,14 @@ fn put(site: &Operated, object: Value) {
     }
 }
 
-fn set_listeners(site: &Operated, listeners: &str) {
+pub(super) fn set_listeners(site: &Operated, listeners: &str) {
     let spec = edge(yaml(listeners))["spec"].clone();
     site.server
         .edit("Gateway", "infra", "edge", json!({"spec": spec}));
 }
 
 /// Issues the listener's certificate by a new CA, and returns a client that trusts only that CA.
-fn renew(site: &Operated) -> TlsClient {
+pub(super) fn renew(site: &Operated) -> TlsClient {
     let authority = Authority::new("servers");
     put(
         site,

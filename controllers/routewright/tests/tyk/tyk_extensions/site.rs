@@ -271,7 +271,12 @@ impl Site {
         self.cluster.assert_equal_to_scratch();
         let model = &self.cluster.model;
         let verdicts = || model.routes().map(|(_, verdict)| verdict);
-        let plans = || verdicts().flat_map(|verdict| &verdict.apis);
+        let shared = || {
+            model
+                .gateways()
+                .flat_map(|(_, verdict)| verdict.shared.list_plans())
+        };
+        let plans = || shared().chain(verdicts().flat_map(|verdict| &verdict.apis));
         let mut wanted: Vec<String> = plans().map(identity).collect();
         wanted.extend(verdicts().flat_map(|verdict| verdict.keep.values().flatten().cloned()));
         let gone: Vec<String> = self

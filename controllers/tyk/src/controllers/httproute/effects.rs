@@ -35,6 +35,7 @@ use crate::{
         access::PolicyBoard,
         handshakes::{CERTIFICATE_RETRY, Handshakes},
         report::outdated_error,
+        shared_apis::SharedWriter,
     },
     index::{Answer, Index, Watched},
     installation::markers,
@@ -54,6 +55,7 @@ type Unreached = BTreeMap<usize, TykError>;
 pub struct RouteEffects {
     finalizer: Cow<'static, str>,
     sync: Arc<Fleets>,
+    shared: SharedWriter,
     contexts: ContextCache,
     index: Index,
     events: Arc<dyn EventSink>,
@@ -74,6 +76,10 @@ impl RouteEffects {
     ) -> Self {
         Self {
             finalizer: markers::finalizer(controller_name),
+            shared: SharedWriter {
+                index: index.clone(),
+                sync: Arc::clone(&sync),
+            },
             sync,
             contexts: ContextCache::new(contexts, record),
             index,
@@ -287,14 +293,33 @@ impl RouteEffects {
         digest: &str,
         partners: &[Partner],
     ) -> SyncResult {
+        let uses_shared = plan
+            .verdict
+            .apis
+            .iter()
+            .any(|api| api.find_shared_use().is_some());
         let tasks = sync_plan.tasks.iter().enumerate().map(async |(number, task)| {
+            // The job goes on without them, because it may also close or protect a path.
+            let mut lacking = BTreeMap::new();
+            if uses_shared && !unreached.contains_key(&number) {
+                lacking = Box::pin(
+                    self.shared
+                        .serve_route(&plan.owner, &plan.verdict, &task.connection),
+                )
+                .await;
+            }
             let job = Job {
                 partners: succession::select(partners, &task.connection),
                 ..build_task_job(plan, sync_plan, task, digest)
             };
-            match unreached.get(&number) {
+            let mut done = match unreached.get(&number) {
                 Some(error) => job.fail(error),
                 None => self.submit_job(&task.connection, job).await,
+            };
+            lacking.append(&mut done.troubled);
+            Done {
+                troubled: lacking,
+                ..done
             }
         });
         let done = self

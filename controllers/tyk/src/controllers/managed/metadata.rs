@@ -35,6 +35,7 @@ pub(super) const REDIS_PORT: u16 = 6379;
 /// The names of a Gateway's objects.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Names {
+    pub gateway: Key,
     /// The namespace, and the name of everything that belongs to Tyk's Pods.
     pub tyk: Key,
     pub control: String,
@@ -45,6 +46,7 @@ impl Names {
     pub(super) fn of(gateway: &Key) -> Self {
         let tyk = managed::name_objects(gateway);
         Self {
+            gateway: gateway.clone(),
             control: managed::name_control_service(&tyk),
             redis: format!("{}-redis", tyk.name),
             tyk,

@@ -2,24 +2,30 @@
 
 use serde_json::{Value, json};
 
-use crate::objects::{
-    Key,
-    observation::{GATEWAY_LABELS, REPLACED_CODES, ROUTE_LABELS, SPAN_TEXT, STATUS_HEADER, name_data_key},
-    telemetry::TelemetrySettings,
+use super::metadata::Names;
+use crate::{
+    objects::{
+        observation::{
+            GATEWAY_LABELS, REDIRECT_CODE, REDIRECT_LABELS, REPLACED_CODES, ROUTE_LABELS, SPAN_TEXT,
+            STATUS_HEADER, name_data_key,
+        },
+        telemetry::TelemetrySettings,
+    },
+    translate::identify_redirector,
 };
 
 const REQUESTS: &str = "tyk_route_requests_total";
 const DURATION: &str = "tyk_route_request_duration_seconds";
 
-/// Lists the name and the value of each variable; none without an endpoint. `tyk` names the Deployment.
-pub(super) fn list_variables(settings: &TelemetrySettings, tyk: &Key) -> Vec<(String, String)> {
+/// Lists the name and the value of each variable; none without an endpoint.
+pub(super) fn list_variables(settings: &TelemetrySettings, names: &Names) -> Vec<(String, String)> {
     let Some(endpoint) = settings.find_endpoint() else {
         return Vec::new();
     };
     // Tyk drops the path of its own setting. The library takes it from here.
     let mut variables = vec![("OTEL_EXPORTER_OTLP_ENDPOINT".to_owned(), endpoint.to_owned())];
     let mut enable = |signal: &str, own: &[(&str, &str)]| {
-        let (is_secure, service) = (endpoint.starts_with("https:").to_string(), tyk.to_string());
+        let (is_secure, service) = (endpoint.starts_with("https:").to_string(), names.tyk.to_string());
         let common = [
             ("ENABLED", "true"),
             ("EXPORTER", "http"),
@@ -43,7 +49,10 @@ pub(super) fn list_variables(settings: &TelemetrySettings, tyk: &Key) -> Vec<(St
             ("SHUTDOWNTIMEOUT", "5"),
             // Tyk's default of 2 000 series for each metric would lose the names of a few hundred routes.
             ("CARDINALITYLIMIT", "100000"),
-            ("APIMETRICS", &list_instruments().to_string()),
+            (
+                "APIMETRICS",
+                &list_instruments(&identify_redirector(&names.gateway)).to_string(),
+            ),
         ],
     );
     if let Some(percent) = settings.find_trace_percent() {
@@ -65,44 +74,82 @@ pub(super) fn list_variables(settings: &TelemetrySettings, tyk: &Key) -> Vec<(St
 }
 
 /// Defines Tyk's metrics of requests. No label comes from the client, who could otherwise create series at will.
-fn list_instruments() -> Value {
-    let labels = GATEWAY_LABELS.into_iter().chain(ROUTE_LABELS);
-    let names: Vec<Value> = labels
-        .map(|label| json!({"source": "config_data", "key": name_data_key(label), "label": label}))
-        .collect();
-    let count = |name: &str, code: Value, codes: Vec<String>| {
-        let dimensions = [
-            names.clone(),
-            vec![json!({"source": "metadata", "key": "api_id"}), code],
-        ]
-        .concat();
-        json!({
-            "name": name, "type": "counter", "description": "Requests by route and status",
-            "dimensions": dimensions, "filters": {"status_codes": codes},
-        })
-    };
-    let errors = (400..600).filter(|code| !REPLACED_CODES.contains(code));
-    let kept = ["2xx", "3xx", "1xx"].map(str::to_owned).into_iter();
-    let mut instruments = vec![count(
-        REQUESTS,
+fn list_instruments(redirector: &str) -> Value {
+    let names = Vec::from_iter(GATEWAY_LABELS.into_iter().chain(ROUTE_LABELS).map(read_data));
+    let of_api = [
+        names.clone(),
+        vec![json!({"source": "metadata", "key": "api_id"})],
+    ]
+    .concat();
+    let errors = (400..600).filter(|code| *code != REDIRECT_CODE);
+    let kept = errors.clone().filter(|code| !REPLACED_CODES.contains(code));
+    let mut instruments = vec![build_counter(
+        0,
+        &of_api,
         json!({"source": "metadata", "key": "response_code", "label": "code"}),
-        kept.chain(errors.map(|code| code.to_string())).collect(),
+        filter_codes(&["2xx", "3xx", "1xx"], kept),
     )];
-    for (index, code) in REPLACED_CODES
-        .map(|code| code.to_string())
-        .into_iter()
-        .enumerate()
-    {
-        // Tyk refuses a name twice, and OpenTelemetry takes names that differ only in case for one instrument.
-        let (first, rest) = REQUESTS.split_at(index + 1);
-        let status =
-            json!({"source": "response_header", "key": STATUS_HEADER, "label": "code", "default": code});
-        instruments.push(count(&(first.to_uppercase() + rest), status, vec![code]));
+    for (index, code) in REPLACED_CODES.into_iter().enumerate() {
+        instruments.push(build_counter(
+            index + 1,
+            &of_api,
+            read_status(code),
+            filter_codes(&[], [code]),
+        ));
     }
     // The duration of a WebSocket is no latency.
-    instruments.push(json!({
-        "name": DURATION, "type": "histogram", "description": "Time from a request's arrival to the end of its answer",
-        "histogram_source": "total", "dimensions": names, "filters": {"status_codes": ["2xx", "3xx", "4xx", "5xx"]},
-    }));
+    let timed = filter_codes(&["2xx", "3xx", "4xx"], errors.filter(|code| *code >= 500));
+    instruments.push(build_histogram(0, &names, timed));
+    // One API answers the redirects of all routes, and its script puts the route into headers.
+    let of_route =
+        REDIRECT_LABELS.map(|(label, key)| json!({"source": "header", "key": key, "label": label}));
+    let of_redirect = Vec::from_iter(GATEWAY_LABELS.map(read_data).into_iter().chain(of_route));
+    let filters = json!({"api_ids": [redirector], "status_codes": [REDIRECT_CODE.to_string()]});
+    let (spelling, status) = (REPLACED_CODES.len() + 1, read_status(REDIRECT_CODE));
+    instruments.push(build_counter(spelling, &of_redirect, status, filters.clone()));
+    let without_id = of_redirect.get(..names.len()).unwrap_or_default();
+    instruments.push(build_histogram(1, without_id, filters));
     instruments.into()
+}
+
+fn read_data(label: &str) -> Value {
+    json!({"source": "config_data", "key": name_data_key(label), "label": label})
+}
+
+fn read_status(original: u16) -> Value {
+    json!({"source": "response_header", "key": STATUS_HEADER, "label": "code", "default": original.to_string()})
+}
+
+fn filter_codes(classes: &[&str], codes: impl IntoIterator<Item = u16>) -> Value {
+    let classes = classes.iter().map(|class| (*class).to_owned());
+    let all: Value = classes
+        .chain(codes.into_iter().map(|code| code.to_string()))
+        .collect();
+    json!({"status_codes": all})
+}
+
+/// Returns a spelling of a name. Tyk refuses a name twice, and OpenTelemetry takes names that differ only in case for one instrument.
+fn spell(name: &str, spelling: usize) -> String {
+    let mut spelt = name.to_owned();
+    let letters = name.match_indices(char::is_alphabetic);
+    if let Some((end, _)) = letters.take(spelling).last()
+        && let Some(first) = spelt.get_mut(..=end)
+    {
+        first.make_ascii_uppercase();
+    }
+    spelt
+}
+
+fn build_counter(spelling: usize, labels: &[Value], code: Value, filters: Value) -> Value {
+    json!({
+        "name": spell(REQUESTS, spelling), "type": "counter", "description": "Requests by route and status",
+        "dimensions": ([labels, &[code]].concat()), "filters": filters,
+    })
+}
+
+fn build_histogram(spelling: usize, labels: &[Value], filters: Value) -> Value {
+    json!({
+        "name": spell(DURATION, spelling), "type": "histogram", "description": "Time from a request's arrival to the end of its answer",
+        "histogram_source": "total", "dimensions": labels, "filters": filters,
+    })
 }

@@ -97,7 +97,7 @@ pub(super) fn list_variables(names: &Names, plane: &ManagedPlane) -> Vec<Value> 
             .logs_requests
             .map(|is_on| set("ACCESSLOGS_ENABLED", is_on)),
     );
-    let of_telemetry = telemetry::list_variables(&settings.telemetry, &names.tyk).into_iter();
+    let of_telemetry = telemetry::list_variables(&settings.telemetry, names).into_iter();
     variables.extend(of_telemetry.map(|(name, value)| json!({"name": name, "value": value})));
     let max_bytes = settings.max_request_bytes;
     variables.extend(max_bytes.map(|bytes| set("HTTPSERVEROPTIONS_MAXREQUESTBODYSIZE", bytes)));

@@ -25,7 +25,7 @@ use crate::{
         precedence::claims,
     },
     objects::{Gateway, Kind, OperatorContext, Service},
-    verdict::{CertificateUse, GatewayVerdict, Mode, Notice, PortDemand},
+    verdict::{CertificateUse, GatewayVerdict, Mode, Notice, PortDemand, shared::SharedDemand},
 };
 
 /// The context of `spec.infrastructure.parametersRef`, or why it cannot be read.
@@ -66,9 +66,7 @@ pub(in crate::model) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &Cla
     managed::report_fault(plane_fault, &mut programmed);
     client_certificates::remark_on_connections(gateway, class, &mut programmed);
     let addresses = addresses.unwrap_or_default();
-    if !view.settings.extensions.has(Extension::StaticAddresses) {
-        addresses::report_ignored(gateway, &addresses, &mut programmed);
-    }
+    report_static_addresses(view, gateway, &addresses, &mut programmed);
     let GatewayAccess { connection, hold } = GatewayAccess::decide(gateway, class, refused);
     let notices = list_notices(class, entry, plane.as_ref(), own);
     let is_programmed = programmed.status == true.into();
@@ -89,6 +87,8 @@ pub(in crate::model) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &Cla
             listeners: verdicts,
             notices,
             ports: PortDemand::None,
+            shared: SharedDemand::None,
+            memory: None,
             listener_sets: sets.collect(),
             demand: managed::find_demand(view, gateway, class, own, refused.is_some(), &facts),
         },
@@ -111,6 +111,17 @@ pub(in crate::model) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &Cla
     };
     answer.verdict.ports = port_apis::take_ports(&mut answer.facts);
     answer
+}
+
+fn report_static_addresses(
+    view: &View<'_>,
+    gateway: &Gateway,
+    found: &[(&'static str, String)],
+    programmed: &mut Condition,
+) {
+    if !view.settings.extensions.has(Extension::StaticAddresses) {
+        addresses::report_ignored(gateway, found, programmed);
+    }
 }
 
 fn list_notices(

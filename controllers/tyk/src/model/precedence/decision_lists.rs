@@ -10,7 +10,7 @@ use std::{
     sync::Arc,
 };
 
-use super::{claims::Claimant, place::Place};
+use super::{claims::Claimant, place::Place, server_names::ServerNames};
 use crate::{
     model::common::maps::set_entry,
     objects::{
@@ -32,6 +32,8 @@ pub(in crate::model) const FALL_THROUGH_LIMIT: Load = Load {
 };
 /// How many routes write the same guard. More than one, so that a deleted route leaves no gap.
 const GUARD_COPIES: usize = 3;
+/// How many routes write the same selector. Each copy lists the matches of all routes, so a copy for each would cost their square.
+const SELECTOR_COPIES: usize = 6;
 
 /// The size of some branches.
 #[derive(Clone, Copy, Debug, Default)]
@@ -71,6 +73,8 @@ pub(in crate::model) struct Contribution {
     pub(in crate::model) is_conditional: bool,
     /// Its leaf is reached through a selector, unless the route has the place to itself.
     pub(in crate::model) has_selector: bool,
+    /// It is no match, and only offers the API with the literal name of its host.
+    pub(in crate::model) is_server_name: bool,
     pub(in crate::model) pattern: Option<Box<PathPattern>>,
 }
 
@@ -134,6 +138,7 @@ pub(in crate::model) struct Decisions {
     /// The places whose selector gets requests that its conditions do not select.
     passages: BTreeMap<Place, Passage>,
     unsettled: BTreeSet<Place>,
+    names: ServerNames,
 }
 
 impl Decisions {
@@ -143,6 +148,10 @@ impl Decisions {
             return;
         }
         for contribution in old {
+            if contribution.is_server_name {
+                self.names.remove(&contribution.place, &contribution.claimant);
+                continue;
+            }
             if let Some(entries) = self.places.get_mut(&contribution.place) {
                 let start = entries.partition_point(|entry| entry.contribution.age() < contribution.age());
                 if entries
@@ -155,6 +164,10 @@ impl Decisions {
             self.unsettled.insert(contribution.place.clone());
         }
         for contribution in new {
+            if contribution.is_server_name {
+                self.names.add(&contribution.place, &contribution.claimant);
+                continue;
+            }
             let entries = self
                 .places
                 .entry(contribution.place.clone())
@@ -174,7 +187,7 @@ impl Decisions {
 
     /// Admits the contributions of the changed places, the oldest first. Returns the routes whose selectors may have changed.
     pub(in crate::model) fn settle(&mut self) -> BTreeSet<Key> {
-        let (changed, mut affected) = (std::mem::take(&mut self.unsettled), BTreeSet::new());
+        let (changed, mut affected) = (std::mem::take(&mut self.unsettled), self.names.settle());
         for place in &changed {
             let (mut load, mut owners) = (Load::default(), BTreeSet::new());
             let entries = self
@@ -288,14 +301,30 @@ impl Decisions {
             .chain(others)
     }
 
-    /// Whether a contribution fits under [`PLACE_LIMIT`], or is one of the first copies of its guard.
+    /// Whether a contribution fits under [`PLACE_LIMIT`], or is one of the first copies of its API.
     pub(in crate::model) fn is_admitted(&self, contribution: &Contribution) -> bool {
+        if contribution.is_server_name {
+            return self.names.is_writer(&contribution.place, &contribution.claimant);
+        }
         let entries = self
             .places
             .get(&contribution.place)
             .map_or(&[][..], Vec::as_slice);
         let at = entries.partition_point(|entry| entry.contribution.age() < contribution.age());
         entries.get(at).is_some_and(|entry| entry.is_admitted)
+    }
+
+    /// Whether the route of a contribution is among the oldest ones that need its selector, and so writes a copy.
+    pub(in crate::model) fn writes_selector(&self, own: &Contribution) -> bool {
+        let alike = self.list_admitted(&own.place).filter(|other| {
+            other.has_selector
+                && other.claimant.tags == own.claimant.tags
+                && other.find_confinement() == own.find_confinement()
+        });
+        let older = alike
+            .map(|other| &other.claimant.route)
+            .take_while(|route| **route != own.claimant.route);
+        older.collect::<BTreeSet<_>>().len() < SELECTOR_COPIES
     }
 
     /// Builds the decision list for the requests that reach the selector of `own`. The checks of other places
@@ -370,7 +399,7 @@ impl Decisions {
     /// Counts the places in use.
     #[cfg(test)]
     pub(in crate::model) fn len(&self) -> usize {
-        self.places.len() + self.selectors.len() + self.passages.len()
+        self.places.len() + self.selectors.len() + self.passages.len() + self.names.len()
     }
 }
 

@@ -7,7 +7,7 @@ use crate::{model::common::hostname, verdict::ranked::PathKind};
 /// A host and path on one port of one Tyk.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::model) struct Place {
-    site: Arc<str>,
+    pub(super) site: Arc<str>,
     /// Reversed, so that the hosts under a wildcard are neighbours. Empty for any host.
     pub(in crate::model) host: Box<str>,
     pub(in crate::model) path: Box<str>,

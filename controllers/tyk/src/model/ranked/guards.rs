@@ -1,10 +1,10 @@
-//! Plans the APIs of a route that serve no request, and keep requests away from its other APIs. Used with extensions only.
+//! Plans the APIs of a route that serve no request: they keep requests away from its other APIs, or shape handshakes. Used with extensions only.
 
 use std::{collections::BTreeSet, sync::Arc};
 
 use super::{
     isolation::{Door, Guard},
-    leaves::derive_plan,
+    plans::derive_plan,
     rule_match::name_on_port,
 };
 use crate::{
@@ -38,7 +38,17 @@ pub(in crate::model) fn offer_guard(
     });
     let mut guard = derive_plan(frame, &name_guard(port), entrance, Role::Guard);
     (guard.host, guard.certificates) = (Some(host.to_owned()), Vec::new());
-    let contribution = Arc::new(Contribution {
+    let contribution = Arc::new(build_contribution(site, host, claimant));
+    Offer {
+        contribution,
+        parents: parents.iter().copied().collect(),
+        claim: None,
+        front: Some(guard),
+    }
+}
+
+fn build_contribution(site: &Arc<str>, host: &str, claimant: &Arc<Claimant>) -> Contribution {
+    Contribution {
         place: Place::new(site, Some(host), "/", PathKind::Rest),
         claimant: Arc::clone(claimant),
         position: (0, 0),
@@ -46,14 +56,44 @@ pub(in crate::model) fn offer_guard(
         branches: Vec::new(),
         is_conditional: false,
         has_selector: false,
+        is_server_name: false,
         pattern: None,
-    });
-    Offer {
-        contribution,
-        parents: parents.iter().copied().collect(),
-        claim: None,
-        front: Some(guard),
     }
+}
+
+/// Offers the API that spares the handshakes of a host the patterns of all other hosts. Tyk asks for no client certificate if a
+/// domain equals the server name. So a port that asks has no such API, and neither has Tyk's main port, where others may ask.
+pub(in crate::model) fn offer_server_name(
+    frame: &ApiPlan,
+    port: Option<TykPort>,
+    site: &Arc<str>,
+    claimant: &Arc<Claimant>,
+    parents: &Parents,
+) -> Option<Offer> {
+    let host = frame.host.as_deref().filter(|host| !host.starts_with('*'))?;
+    let number = port
+        .filter(|port| port.is_secure && !port.has_client_guard())?
+        .number;
+    let contribution = Contribution {
+        is_server_name: true,
+        ..build_contribution(site, host, claimant)
+    };
+    let plan = derive_plan(
+        frame,
+        &name_server_name(port),
+        Entrance::Internal,
+        Role::ServerName(number),
+    );
+    Some(Offer {
+        contribution: Arc::new(contribution),
+        parents: Arc::clone(parents),
+        claim: None,
+        front: Some(plan),
+    })
+}
+
+pub(in crate::model) fn name_server_name(port: Option<TykPort>) -> String {
+    name_on_port("server-name", port)
 }
 
 pub(in crate::model) fn name_guard(port: Option<TykPort>) -> String {

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use super::{
     actions::{label_slice, list_slices},
-    leaves::derive_plan,
     mirrors,
+    plans::derive_plan,
     rule_match::{ANSWER, Choice, FORWARDER, PREFLIGHT, append},
     sessions::NEW_SESSIONS,
 };
@@ -112,17 +112,16 @@ impl<'a> Kept<'a> {
             let key = append(&self.key, &label);
             keys.extend([append(&key, FORWARDER), append(&key, ANSWER), key]);
             let backends = (0..self.choice.rule.backends.len()).map(Some).chain([None]);
-            keys.extend(backends.map(|backend| self.choice.name_hop(&label, backend)));
+            keys.extend(
+                backends
+                    .clone()
+                    .map(|backend| self.choice.name_hop(&label, backend)),
+            );
             let mut words = mirrors::list_words(self.choice.rule);
             words.extend(self.choice.rule.session.iter().map(|_| NEW_SESSIONS.to_owned()));
-            words.extend(
-                self.choice
-                    .rule
-                    .filters
-                    .mirrors
-                    .first()
-                    .map(|_| mirrors::SAMPLE.to_owned()),
-            );
+            if !self.choice.rule.filters.mirrors.is_empty() {
+                words.extend(backends.map(mirrors::name_original));
+            }
             keys.extend(words.iter().map(|word| self.choice.name_helper(&label, word)));
         }
         keys

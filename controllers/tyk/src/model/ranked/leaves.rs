@@ -5,22 +5,17 @@ use std::sync::Arc;
 
 use super::{
     actions::Hop,
+    hops::HopPlanner,
     leaf_group::{GroupMember, LeafGroup},
-    mirrors::{self, MirrorHop},
-    rule_match::{ANSWER, Choice, DIGEST_BYTES, FORWARDER, PREFLIGHT, append},
-    sessions::{self, NEW_SESSIONS},
+    plans::derive_plan,
+    rule_match::{ANSWER, FORWARDER, PREFLIGHT, append},
 };
 use crate::{
     model::route::weights,
-    objects::{
-        digest::hash_fields,
-        observation::{ObservationLevel, SPAN_TEXT},
-        route::Method,
-        text::trim_path,
-    },
+    objects::{route::Method, text::trim_path},
     translate::{identity, identity_of, needs::DefinitionNeeds},
     verdict::{
-        ApiPlan, OperationPlan, Target,
+        ApiPlan, Target,
         ranked::{
             Entrance, Forwarder, Leaf, PathKind, PathShare, Preflights, PublicEntrance, RankedApi, Role,
             Scopes, Transport, Way,
@@ -136,12 +131,8 @@ impl LeafPlanner<'_> {
                 leaf.transport != Transport::H2c && group.members.iter().any(|one| one.action.has_websockets);
             leaf.has_verified_clients = main.choice.port.is_some_and(|port| port.verifies_clients);
         }
-        if leaf
-            .location
-            .as_ref()
-            .is_some_and(|location| location.is_scripted)
-        {
-            // An API has one kind of plugins, and a redirect needs no authentication.
+        if leaf.is_scripted_redirect() {
+            // A redirect needs no authentication.
             plan.base = None;
         }
         let is_whole = plan.operations.values().any(|one| one.full_path.is_some());
@@ -187,7 +178,7 @@ impl LeafPlanner<'_> {
         let host = member.choice.rule.filters.host.as_deref();
         let host = host.map_or_else(|| format!("127.0.0.1:{port}"), str::to_owned);
         let weigh = |hop: &Hop| {
-            let path = locate_hop(&name_hop(member, hop), frame);
+            let path = HopPlanner { member, frame, port }.locate_entry(hop);
             (hop.weight, vec![Some(format!("{host}{path}"))])
         };
         weights::targets(&member.action.hops.iter().map(weigh).collect::<Vec<_>>())
@@ -195,128 +186,9 @@ impl LeafPlanner<'_> {
 
     /// Plans the APIs on the hop port that one member needs.
     pub(in crate::model) fn plan_hops(&self, member: &GroupMember<'_>, frame: &ApiPlan) -> Vec<ApiPlan> {
-        let Some(port) = self.hop_port else {
-            return Vec::new();
-        };
-        let plan = |key: String, operation: &OperationPlan, targets: Vec<Target>, leaf: Leaf| {
-            let entrance = Entrance::Hop(port, locate_hop(&key, frame).into());
-            ApiPlan {
-                path: member.choice.matched.path.clone(),
-                targets,
-                operations: Method::ALL
-                    .into_iter()
-                    .map(|method| (method, operation.clone()))
-                    .collect(),
-                ..derive_plan(frame, &key, entrance, Role::Leaf(Arc::new(leaf)))
-            }
-        };
-        let name = |word: &str| member.choice.name_helper(&member.action.label, word);
-        // The hop's load balancer draws the sample. It speaks one protocol, and would serve several targets in long runs.
-        let period = match &member.action.hops[..] {
-            [hop] if hop.targets.len() == 1 && hop.leaf.transport == Transport::Http => {
-                mirrors::find_period(&member.action.mirrors)
-            }
-            _ => 1,
-        };
-        let (source, carriers) = mirrors::plan_hops(&member.action.mirrors, period, port, |word| {
-            locate_hop(&name(word), frame)
-        });
-        let mut plans = Vec::new();
-        for hop in &member.action.hops {
-            let (mut targets, mut leaf) = (hop.targets.clone(), hop.leaf.clone());
-            leaf.mirroring.clone_from(&source);
-            if period > 1 {
-                let key = name(mirrors::SAMPLE);
-                let sample = Some(format!("127.0.0.1:{port}{}", locate_hop(&key, frame)));
-                let backends = hop
-                    .targets
-                    .iter()
-                    .map(|target| target.authority.clone())
-                    .collect();
-                plans.push(plan(key, &OperationPlan::default(), targets, leaf));
-                targets = weights::targets(&[(period - 1, backends), (1, vec![sample])]);
-                leaf = Leaf {
-                    interleaves: false,
-                    ..hop.leaf.clone()
-                };
-            }
-            if let Some((pods, cookie)) = hop.sessions.as_ref().zip(describe_cookie(&member.choice, frame)) {
-                let key = name(NEW_SESSIONS);
-                let second;
-                let address = format!("127.0.0.1:{port}{}", locate_hop(&key, frame));
-                (targets, [leaf, second]) = pods.plan_hops((&hop.targets, &hop.leaf), cookie, &address);
-                plans.push(plan(key, &OperationPlan::default(), Vec::new(), second));
-            }
-            plans.push(plan(name_hop(member, hop), &hop.operation, targets, leaf));
-        }
-        let carry =
-            |MirrorHop { word, targets, leaf }| plan(name(&word), &OperationPlan::default(), targets, leaf);
-        plans.extend(carriers.into_iter().map(carry));
-        plans
+        let planner = self.hop_port.map(|port| HopPlanner { member, frame, port });
+        planner.map(HopPlanner::plan_hops).unwrap_or_default()
     }
-}
-
-/// Returns a copy of a plan in another role, without the filters and backends of any rule.
-pub(in crate::model) fn derive_plan(plan: &ApiPlan, key: &str, entrance: Entrance, role: Role) -> ApiPlan {
-    // An API that only answers 404 needs one method, so that it gets an allow list.
-    let methods = match role {
-        Role::Dispatcher(_) | Role::Forwarder(_) | Role::Guard | Role::ClientGuard(_) => &[Method::Get][..],
-        _ => &Method::ALL,
-    };
-    let is_public = matches!(entrance, Entrance::Public(_));
-    ApiPlan {
-        certificates: if is_public {
-            plan.certificates.clone()
-        } else {
-            Vec::new()
-        },
-        targets: Vec::new(),
-        prefix: None,
-        operations: methods
-            .iter()
-            .map(|method| (*method, OperationPlan::default()))
-            .collect(),
-        base: None,
-        ranked: Some(Box::new(RankedApi {
-            key: key.into(),
-            entrance,
-            role,
-        })),
-        ..plan.clone()
-    }
-}
-
-/// Returns the cookie of a match's rule. Its default name follows from the rule's first match, and not from its position.
-fn describe_cookie(choice: &Choice<'_>, frame: &ApiPlan) -> Option<(String, String)> {
-    let (cookie, route) = (choice.rule.session.as_ref()?, &frame.route);
-    let first = Choice {
-        matched: choice.rule.matches.first()?,
-        port: None,
-        ..*choice
-    };
-    let is_secure = choice.port.is_some_and(|port| port.is_secure);
-    Some(sessions::describe_cookie(
-        cookie,
-        [&route.namespace, &route.name, &first.name_match()],
-        is_secure,
-    ))
-}
-
-fn name_hop(member: &GroupMember<'_>, hop: &Hop) -> String {
-    member.choice.name_hop(&member.action.label, hop.backend)
-}
-
-/// Returns the path of the hop with this key. A hop skips authentication, so its path depends on the credential for Tyk.
-fn locate_hop(key: &str, frame: &ApiPlan) -> String {
-    let id = identity_of(&frame.route, &frame.gateway, frame.host.as_deref(), key);
-    let digest = hash_fields([frame.connection.fingerprint.0.as_str(), &id], DIGEST_BYTES);
-    // The URL of a hop behind a rewritten host has no port that could be padded.
-    let width = if frame.observation == ObservationLevel::Traced {
-        SPAN_TEXT
-    } else {
-        0
-    };
-    format!("/rw-{digest:0>width$}")
 }
 
 /// Plans a leaf that nothing leads to, for a backend without weight. A key for all ids of the route then survives a new weight.

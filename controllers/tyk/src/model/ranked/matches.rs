@@ -11,13 +11,14 @@ use std::{
 
 use super::{
     actions::{Action, ActionPlanner},
-    guards::{offer_guard, plan_client_guard},
+    guards::{offer_guard, offer_server_name, plan_client_guard},
     isolation::{Door, Doors},
     kept_apis::Kept,
     leaf_group::{LeafGroup, Section},
     leaf_sharing::{self, split_by_document},
-    leaves::{LeafPlanner, derive_plan},
+    leaves::LeafPlanner,
     mirrors,
+    plans::{build_frame, derive_plan},
     rule_match::{Choice, FORWARDER, append},
     sessions::SessionPods,
 };
@@ -50,7 +51,7 @@ use crate::{
     },
     translate::{identity_of, needs::DefinitionNeeds},
     verdict::{
-        ApiPlan, Connection, Spared,
+        ApiPlan, Spared,
         ranked::{Branch, Entrance, PathKind, PublicEntrance, Role, TykPort},
     },
 };
@@ -271,9 +272,9 @@ impl<'a> Matching<'a> {
                     size.add_apis(more * hosts, 0, None);
                     // By the spec, so that a mirror's Service cannot take the route over its limit by appearing.
                     let carriers = mirrors::list_words(choice.rule).len();
-                    size.add_apis(carriers * hosts, mirrors::SCRIPT_BYTES, None);
+                    size.add_apis(carriers * hosts, mirrors::MIRROR_BYTES, None);
                     for mirror in &action.mirrors {
-                        let scripts = action.hops.len() * mirrors::SCRIPT_BYTES / action.mirrors.len();
+                        let scripts = action.hops.len() * mirrors::MIRROR_BYTES / action.mirrors.len();
                         size.add_bytes((scripts + estimate(&action.operation, &mirror.targets)) * hosts);
                     }
                 }
@@ -311,7 +312,7 @@ impl<'a> Matching<'a> {
                 || Arc::clone(site),
                 |port| format!("{site}\n{}", port.number).into(),
             );
-            let frame = self.build_frame(connection);
+            let frame = build_frame(&self.route.meta.key, self.gateway, connection);
             draft
                 .client_guards
                 .extend(plan_client_guard(self.route, (*port, door), &frame));
@@ -344,25 +345,6 @@ impl<'a> Matching<'a> {
 
     fn recall<'c>(&self, choice: Choice<'c>, door: &Door<'_>) -> Kept<'c> {
         Kept::recall(choice, |key| self.is_recorded(door, key))
-    }
-
-    fn build_frame(&self, connection: &Arc<Connection>) -> ApiPlan {
-        ApiPlan {
-            route: self.route.meta.key.clone(),
-            gateway: self.gateway.key.clone(),
-            connection: Arc::clone(connection),
-            host: None,
-            path: "/".to_owned(),
-            tags: Arc::clone(&self.gateway.tags),
-            observation: self.gateway.observation,
-            certificates: Vec::new(),
-            client_certificate: self.gateway.client_certificate.clone(),
-            targets: Vec::new(),
-            prefix: None,
-            operations: Default::default(),
-            base: None,
-            ranked: None,
-        }
     }
 
     fn build_entrance(&self, path: PathKind, port: Option<TykPort>) -> PublicEntrance {
@@ -475,6 +457,17 @@ impl<'a> Matching<'a> {
             for guard in door.guards.iter().filter(|(_, guard)| guard.host == *host) {
                 let offer = offer_guard((guard.0, guard.1), &on_host.frame, port, site, &on_host.claimant);
                 draft.offers.push(offer);
+            }
+            if self.view.settings.extensions.has(Extension::HostCase) {
+                let HostPlan {
+                    frame,
+                    claimant,
+                    parents,
+                    ..
+                } = &on_host;
+                draft
+                    .offers
+                    .extend(offer_server_name(frame, port, site, claimant, parents));
             }
         }
     }

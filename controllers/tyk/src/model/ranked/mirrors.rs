@@ -1,8 +1,15 @@
-//! Plans the APIs on the hop port that carry the copies of a mirrored request. Used with extensions only.
+//! Plans the APIs on the hop port that carry the copies of a mirrored request: those of a route, and those that the routes of a
+//! Gateway share. Used with extensions only.
+
+use std::fmt::Write as _;
 
 use crate::{
     model::route::{backend::Resolved, weights},
-    objects::route::{Mirror, Rule},
+    objects::{
+        Key,
+        route::{Mirror, Rule},
+    },
+    translate::identity_of,
     verdict::{
         Target,
         ranked::{Leaf, Mirroring, Transport},
@@ -13,16 +20,15 @@ use crate::{
 const CLIENT_WAIT: u32 = 50;
 /// The milliseconds that a mirror has for its answer. Tyk ends a script after five seconds.
 const MIRROR_WAIT: u32 = 4_000;
-/// An estimate of the bytes that a script adds to a document.
-pub(in crate::model) const SCRIPT_BYTES: usize = 2_000;
+/// An estimate of the bytes that a mirror adds to a route's documents.
+pub(in crate::model) const MIRROR_BYTES: usize = 2_000;
 
-/// Ends the key of the hop that runs the script for a sample of the requests.
-pub(in crate::model) const SAMPLE: &str = "mirror-sample";
 /// The longest period of a sample. Tyk expands the weights of a load balancer to a list.
 const MAX_PERIOD: u32 = 1_000;
 
 const DETACH: &str = "mirror-detach";
 const RELAY: &str = "mirror-relay";
+const DECODER: &str = "mirror-decoder";
 
 /// A mirror that gets copies.
 #[derive(Clone, Debug)]
@@ -46,7 +52,15 @@ fn name_sink(position: usize) -> String {
     format!("mirror-{position}")
 }
 
-/// Lists the last words in the keys of all APIs that the mirrors of a rule may have.
+/// Returns the last word in the key of the hop behind the source, for the hop of a backend or of all backends.
+pub(in crate::model) fn name_original(backend: Option<usize>) -> String {
+    backend.map_or_else(
+        || "mirror-sample".to_owned(),
+        |index| format!("mirror-original-{index}"),
+    )
+}
+
+/// Lists the last words in the keys of the APIs that may carry a rule's copies. In format 5, a rule has its own relay.
 pub(in crate::model) fn list_words(rule: &Rule) -> Vec<String> {
     let count = rule.filters.mirrors.len();
     let shared = [DETACH, RELAY]
@@ -86,50 +100,125 @@ pub(in crate::model) fn find_period(mirrors: &[LiveMirror]) -> u32 {
     periods.min().unwrap_or(1).clamp(1, MAX_PERIOD)
 }
 
-/// Returns the setting for the hops that send the copies, and the APIs that carry them. `locate` gives the path for a word.
-/// The script gets one request in `period`.
-pub(in crate::model) fn plan_hops(
-    mirrors: &[LiveMirror],
-    period: u32,
-    port: u16,
-    locate: impl Fn(&str) -> String,
-) -> (Option<Mirroring>, Vec<MirrorHop>) {
-    if mirrors.is_empty() {
-        return (None, Vec::new());
+/// Returns the protocol in which a request passes the source on its way to a hop with this transport.
+pub(in crate::model) fn find_source_transport(of_hop: Transport) -> Transport {
+    if of_hop == Transport::H2c {
+        Transport::H2c
+    } else {
+        Transport::Http
     }
-    let address = |word: &str| format!("127.0.0.1:{port}{}", locate(word));
-    let leaf = |timeout: Option<u32>, mirroring: Option<Mirroring>| Leaf {
-        keeps_path: true,
-        timeout,
-        mirroring,
-        ..Leaf::default()
-    };
-    let detach = MirrorHop {
-        word: DETACH.to_owned(),
-        targets: weights::targets(&[(1, vec![Some(address(RELAY))])]),
-        leaf: leaf(Some(CLIENT_WAIT), None),
-    };
-    let relay = MirrorHop {
-        word: RELAY.to_owned(),
-        targets: Vec::new(),
-        leaf: leaf(None, Some(Mirroring::Relay(port))),
-    };
-    let sink = |mirror: &LiveMirror| MirrorHop {
+}
+
+/// Plans the hop of each mirror of a rule.
+pub(in crate::model) fn plan_sinks(mirrors: &[LiveMirror]) -> impl Iterator<Item = MirrorHop> {
+    mirrors.iter().map(|mirror| MirrorHop {
         word: name_sink(mirror.position),
         targets: mirror.targets.clone(),
         leaf: Leaf {
             transport: mirror.transport,
-            ..leaf(Some(MIRROR_WAIT), Some(Mirroring::Sink))
+            ..plan_step(Some(MIRROR_WAIT), Mirroring::Sink)
         },
-    };
-    let entry = |mirror: &LiveMirror| {
-        let (part, whole) = mirror.share;
-        (locate(&name_sink(mirror.position)), (part * period, whole))
-    };
-    let source = Mirroring::Source {
-        relay: format!("http://{}", address(DETACH)),
-        sinks: mirrors.iter().map(entry).collect(),
-    };
-    let hops = [detach, relay].into_iter().chain(mirrors.iter().map(sink));
-    (Some(source), hops.collect())
+    })
+}
+
+fn plan_step(timeout: Option<u32>, step: Mirroring) -> Leaf {
+    Leaf {
+        keeps_path: true,
+        timeout,
+        mirroring: Some(step),
+        ..Leaf::default()
+    }
+}
+
+/// The APIs on one hop port that the mirrors of a Gateway share.
+#[derive(Clone, Copy)]
+pub(in crate::model) struct SharedSteps<'a> {
+    pub(in crate::model) gateway: &'a Key,
+    pub(in crate::model) port: u16,
+}
+
+impl SharedSteps<'_> {
+    /// Returns the key of a step. With another hop port it is another API, so a paused route keeps its own.
+    pub(in crate::model) fn name(&self, word: &str) -> String {
+        format!("{word} :{}", self.port)
+    }
+
+    /// Returns the path of a step. A step leads only to paths of the hop port that its caller names, so this one is no secret,
+    /// and outlasts a new credential.
+    pub(in crate::model) fn locate(&self, word: &str) -> String {
+        let owner = self.gateway.to_shared_owner();
+        format!("/{}", identity_of(&owner, self.gateway, None, &self.name(word)))
+    }
+
+    fn name_source(transport: Transport) -> &'static str {
+        if transport == Transport::H2c {
+            "mirror-source-h2c"
+        } else {
+            "mirror-source"
+        }
+    }
+
+    /// Returns the path on which a request passes the source, and then reaches the hop at `original`. `locate` gives the path
+    /// for a word of the rule. The source gets one request in `period`.
+    pub(in crate::model) fn locate_source(
+        &self,
+        transport: Transport,
+        original: &str,
+        mirrors: &[LiveMirror],
+        period: u32,
+        locate: impl Fn(&str) -> String,
+    ) -> String {
+        let mut path = self.locate(Self::name_source(transport)) + original;
+        for mirror in mirrors {
+            let (sink, (part, whole)) = (locate(&name_sink(mirror.position)), mirror.share);
+            let _ = write!(
+                path,
+                "_{}.{}.{whole}",
+                sink.trim_start_matches('/'),
+                part * period
+            );
+        }
+        path
+    }
+
+    fn build_targets(&self, path: &str) -> Vec<Target> {
+        weights::targets(&[(1, vec![Some(format!("127.0.0.1:{}{path}", self.port))])])
+    }
+
+    pub(in crate::model) fn plan_source(&self, transport: Transport) -> MirrorHop {
+        let step = Mirroring::Source {
+            relay: format!("http://127.0.0.1:{}{}", self.port, self.locate(DETACH)),
+            decoder: self.locate(DECODER),
+        };
+        MirrorHop {
+            word: Self::name_source(transport).to_owned(),
+            targets: self.build_targets(""),
+            leaf: Leaf {
+                transport,
+                ..plan_step(None, step)
+            },
+        }
+    }
+
+    /// Plans the steps between the sources and the sinks.
+    pub(in crate::model) fn plan_carriers(&self) -> [MirrorHop; 3] {
+        [
+            (
+                DETACH,
+                self.build_targets(&self.locate(RELAY)),
+                plan_step(Some(CLIENT_WAIT), Mirroring::Detach),
+            ),
+            (RELAY, Vec::new(), plan_step(None, Mirroring::Relay(self.port))),
+            (
+                DECODER,
+                self.build_targets(""),
+                plan_step(None, Mirroring::Decoder),
+            ),
+        ]
+        .map(|(word, targets, leaf)| MirrorHop {
+            word: word.to_owned(),
+            targets,
+            leaf,
+        })
+    }
 }

@@ -22,12 +22,13 @@
 //! The order of matches on one path is `Choice::specificity` in `rule_match`, which `precedence::decision_lists` sorts by. The
 //! order of hosts and paths is the length of the listen path, which `translate::entrance` computes.
 //!
-//! `mirrors` and `sessions` plan hops behind a leaf, and `guards` the APIs that keep requests away. `kept_apis` finds the APIs
-//! that stay while a route cannot be written.
+//! `hops` plans the APIs behind a leaf, with `mirrors` and `sessions`, and `guards` those that take no request. `shared_apis` plans
+//! the scripts of a Gateway. `kept_apis` finds the APIs that stay while a route cannot be written.
 
 pub(super) mod actions;
 pub(super) mod guards;
 mod hidden_matches;
+mod hops;
 pub(super) mod isolation;
 pub(super) mod kept_apis;
 pub(super) mod leaf_group;
@@ -35,7 +36,9 @@ pub(super) mod leaf_sharing;
 pub(super) mod leaves;
 pub(super) mod matches;
 pub(super) mod mirrors;
+mod plans;
 pub(super) mod public_leaf;
 pub(super) mod rule_match;
 pub(super) mod selectors;
 pub(super) mod sessions;
+pub(super) mod shared_apis;

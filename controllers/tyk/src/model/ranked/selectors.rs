@@ -1,13 +1,13 @@
 //! Completes the verdict of a route with the APIs in front of its leaves: selectors, dispatchers and guards.
 //!
-//! Each route with conditions at a place has its own copy of that place's selector. So every document has one owner, and no
-//! route's traffic waits for another route's reconcile. The copies are equal, and it does not matter which one Tyk picks.
+//! Each of the oldest routes with conditions at a place has its own copy of that place's selector. So every document has one
+//! owner, and a deleted route leaves no gap. The copies are equal, and it does not matter which one Tyk picks.
 
 use std::{collections::BTreeSet, sync::Arc};
 
 use reconcile_kit::Condition;
 
-use super::{hidden_matches::describe_hiding, leaves::derive_plan, public_leaf};
+use super::{hidden_matches::describe_hiding, plans::derive_plan, public_leaf};
 use crate::{
     access::demands::{AUTHENTICATION, OutrankedRules},
     model::{
@@ -31,8 +31,14 @@ pub(in crate::model) fn name_fronts(place: &str) -> [String; 2] {
     ["selector", "dispatcher"].map(|role| format!("{place} {role}"))
 }
 
-/// Adds the fronts of the offers that a route makes, once all contributions are settled.
-pub(in crate::model) fn add_fronts(verdict: &mut RouteVerdict, offers: Vec<Offer>, decisions: &Decisions) {
+/// Adds the fronts of the offers that a route makes, once all contributions are settled. Returns the fronts that only other
+/// routes write: the route's requests pass those too.
+pub(in crate::model) fn add_fronts(
+    verdict: &mut RouteVerdict,
+    offers: Vec<Offer>,
+    decisions: &Decisions,
+) -> Vec<ApiPlan> {
+    let mut of_others = Vec::new();
     report_hidden(verdict, &offers, decisions);
     let (mut seen, mut crowded, mut leaves) = (BTreeSet::new(), BTreeSet::new(), None);
     let conditional = offers
@@ -78,7 +84,12 @@ pub(in crate::model) fn add_fronts(verdict: &mut RouteVerdict, offers: Vec<Offer
             .find_confinement()
             .and_then(|pattern| pattern.listen.clone());
         if paths.is_some() || !public_leaf::try_publish(&mut verdict.apis, leaves, &front, &list.branches) {
-            verdict.apis.extend(plan_selector(front, list.branches, paths));
+            let plans = if decisions.writes_selector(&contribution) {
+                &mut verdict.apis
+            } else {
+                &mut of_others
+            };
+            plans.extend(plan_selector(front, list.branches, paths));
         }
     }
     if !seen.is_empty() {
@@ -87,6 +98,7 @@ pub(in crate::model) fn add_fronts(verdict: &mut RouteVerdict, offers: Vec<Offer
             .sort_by(|a, b| (&a.gateway, &a.host, &a.path).cmp(&(&b.gateway, &b.host, &b.path)));
     }
     report_crowded(verdict, &crowded);
+    of_others
 }
 
 /// Completes the selector of a place, and plans its dispatcher.

@@ -158,8 +158,8 @@ pub(super) fn find_passing(offers: &[Offer], decisions: &Decisions) -> Passing {
     passing
 }
 
-/// Adds the condition to each accepted parent whose APIs meet a limit.
-pub(super) fn declare(verdict: &mut RouteVerdict, passing: &Passing) {
+/// Adds the condition to each accepted parent whose APIs meet a limit. `of_others` are its selectors that other routes write.
+pub(super) fn declare(verdict: &mut RouteVerdict, of_others: &[ApiPlan], passing: &Passing) {
     for parent in &mut verdict.parents {
         if parent
             .conditions
@@ -171,6 +171,7 @@ pub(super) fn declare(verdict: &mut RouteVerdict, passing: &Passing) {
         let plans: Vec<&ApiPlan> = verdict
             .apis
             .iter()
+            .chain(of_others)
             .filter(|plan| plan.gateway == parent.gateway)
             .collect();
         let is_ranked = plans.iter().any(|plan| plan.ranked.is_some());
@@ -299,10 +300,7 @@ fn judge_unranked(plan: &ApiPlan) -> [(Limit, bool); 6] {
 
 fn judge_leaf(plan: &ApiPlan, leaf: &Leaf, is_hop: bool) -> [(Limit, bool); 10] {
     let (operations, ways) = (|| plan.operations.values(), || leaf.ways.iter());
-    let is_scripted = leaf
-        .location
-        .as_ref()
-        .is_some_and(|location| location.is_scripted);
+    let is_scripted = leaf.is_scripted_redirect();
     let is_rewritten = leaf.rejects_misses || ways().any(|way| way.target.is_some());
     let skips_checks = is_rewritten && ways().any(|way| way.method.is_none() && !way.checks.is_empty());
     let edits_in_hop = is_hop && operations().any(|one| !one.request_headers.is_empty());

@@ -6,7 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use super::{acceptance, declared_limits, planning};
+use super::{acceptance, declared_limits, loads::Loads, planning};
 use crate::{
     Settings,
     model::{
@@ -51,6 +51,8 @@ struct Pass {
     sites: BTreeSet<Arc<str>>,
     /// Verdicts from before the pass. Several stages edit a Gateway's verdict, so it is compared only at the end.
     old_gateways: BTreeMap<Key, Option<GatewayVerdict>>,
+    /// The Gateways whose verdict lacks what follows from their routes.
+    loaded: BTreeSet<Key>,
     changes: Changes,
 }
 
@@ -94,6 +96,7 @@ pub struct Model {
     policy_uses: BTreeMap<(Key, Key), u32>,
     /// The number of routes with a backend that speaks HTTP/2 without TLS, by Gateway.
     h2c_routes: BTreeMap<Key, u32>,
+    loads: Loads,
 }
 
 impl Model {
@@ -176,6 +179,12 @@ impl Model {
         for key in pass.take_dirty(CellKind::Policy) {
             self.recompute_policy(key, &mut pass);
         }
+        for key in std::mem::take(&mut pass.loaded) {
+            if let Some(answer) = self.answers.gateways.get_mut(&key) {
+                pass.remember_gateway(&key, Some(&answer.verdict));
+                self.loads.complete(answer);
+            }
+        }
         for (key, old) in pass.old_gateways {
             let new = self.answers.gateways.get(&key).map(|new| &new.verdict);
             if new != old.as_ref() {
@@ -220,6 +229,7 @@ impl Model {
         });
         let old = self.answers.gateways.get(key);
         pass.remember_gateway(key, old.map(|old| &old.verdict));
+        pass.loaded.insert(key.clone());
         let had = old.and_then(|old| old.facts.site.clone());
         let has = new.as_ref().and_then(|new| new.facts.site.clone());
         if has.is_none() {
@@ -303,8 +313,8 @@ impl Model {
             let mut new = new.map(|(mut answer, offers)| {
                 let passing = declared_limits::find_passing(&offers, &self.decisions);
                 let verdict = Arc::make_mut(&mut answer.verdict);
-                selectors::add_fronts(verdict, offers, &self.decisions);
-                declared_limits::declare(verdict, &passing);
+                let of_others = selectors::add_fronts(verdict, offers, &self.decisions);
+                declared_limits::declare(verdict, &of_others, &passing);
                 answer
             });
             let old = self.answers.routes.remove(&key);
@@ -313,7 +323,12 @@ impl Model {
                     new.verdict = Arc::clone(&old.verdict)
                 }
                 (None, None) => {}
-                _ => drop(pass.changes.routes.insert(key.clone())),
+                (old, new) => {
+                    pass.changes.routes.insert(key.clone());
+                    for (answer, sign) in [(old.as_deref(), -1), (new.as_ref(), 1)] {
+                        answer.inspect(|one| self.loads.count(&key, &one.verdict, sign, &mut pass.loaded));
+                    }
+                }
             }
             if old.is_some() != new.is_some() {
                 pass.mark_readers(&self.graph, &Cell::new(CellKind::RouteOurs, &key));

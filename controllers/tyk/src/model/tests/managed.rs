@@ -6,7 +6,7 @@ use super::fixtures::*;
 use crate::{
     Settings,
     installation::extension::Extensions,
-    model::Model,
+    model::{MEMORY_LOW, Model},
     objects::{
         Gateway, Kind, OperatorContext, Secret, managed::ReportedReadiness, observation::ObservationLevel,
     },
@@ -398,5 +398,57 @@ fn an_invalid_endpoint_is_named_without_its_text_and_takes_nothing_offline() {
     assert_eq!(
         of_class.route("shop").gateways[&key("infra", "edge")],
         Disposition::Keep
+    );
+}
+
+#[test]
+fn a_gateway_warns_before_its_routes_reach_the_memory_limit_and_refuses_none() {
+    let limit = |memory: Value| {
+        context_with(
+            "class",
+            json!({"managed": {"resources": {"limits": {"memory": memory}}}}),
+        )
+    };
+    let mut world = deployed().with(limit(json!("0.125Gi")));
+    let find_warning = |world: &World| {
+        world
+            .edge()
+            .conditions
+            .iter()
+            .find(|one| one.type_ == MEMORY_LOW)
+            .cloned()
+    };
+    let mut count = 0;
+    while find_warning(&world).is_none() {
+        world.put(route(&format!("r{count}"), &[&format!("h{count}.test")]));
+        count += 1;
+        assert!(count < 2_000);
+    }
+    let estimate = world.edge().memory.clone().unwrap();
+    assert!(
+        count > 1 && (103..128).contains(&estimate.needed),
+        "{count} routes: {estimate:?}"
+    );
+    let message = find_warning(&world).unwrap().message;
+    assert!(
+        message.contains("limit of 128 MiB, and the routes of namespace shop need most"),
+        "{message}"
+    );
+    assert_eq!(world.listener("web").attached_routes, count);
+    for enough in [json!("1G"), json!(1_u64 << 30), json!("1e9"), json!("0")] {
+        world.put(limit(enough));
+        assert_eq!(find_warning(&world), None);
+    }
+    world.put(limit(json!("128Mi")));
+    assert!(find_warning(&world).is_some());
+    for n in 0..count {
+        world.gone(Kind::HttpRoute, "shop", &format!("r{n}"));
+    }
+    assert_eq!(
+        (
+            find_warning(&world),
+            &*world.edge().memory.as_ref().unwrap().costliest
+        ),
+        (None, "")
     );
 }

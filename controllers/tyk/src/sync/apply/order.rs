@@ -10,7 +10,7 @@ use crate::{
         document::{Placement, Summary},
         observed::Observed,
     },
-    verdict::Mode,
+    verdict::{Mode, ranked::HOP_PATH},
 };
 
 /// A removal to send, and its document if Tyk shows one.
@@ -32,6 +32,21 @@ pub(super) fn split_inherited(
     let is_inherited =
         |(removal, shown): &Going| mode == Mode::OpenSource && shown.is_some() && has_heirs(removal, batch);
     removals.into_iter().partition(is_inherited)
+}
+
+fn is_hop_path(path: &str) -> bool {
+    let digest = path.strip_prefix(HOP_PATH).unwrap_or_default();
+    digest.len() > 16 && digest.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+/// Splits off the removals of hops whose route goes on serving. They follow the reload: a request that has passed the old leaf
+/// may be in the script of a mirror, and still needs its hop.
+pub(super) fn split_hops(removals: Vec<Going>, writes: &[Write], mode: Mode) -> (Vec<Going>, Vec<Going>) {
+    removals.into_iter().partition(|(removal, shown)| {
+        mode == Mode::OpenSource
+            && shown.as_ref().is_some_and(|shown| is_hop_path(&shown.path))
+            && writes.iter().any(|write| write.entry == removal.entry)
+    })
 }
 
 /// Splits removals into those to send before the writes, and those to send afterwards. A removal comes afterwards only if a

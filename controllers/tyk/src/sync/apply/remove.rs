@@ -99,10 +99,13 @@ impl Batch<'_> {
         removal.unloadable.then(build).flatten()
     }
 
-    /// Returns the removals whose documents Tyk still shows.
-    pub(super) async fn confirm_deletions(&mut self, removals: Vec<SentRemoval>) -> Vec<Removal> {
+    /// Adds the removals whose documents Tyk still shows to those that are `left` for the next round, and returns them all.
+    pub(super) async fn confirm_deletions(
+        &mut self,
+        removals: Vec<SentRemoval>,
+        mut left: Vec<Removal>,
+    ) -> Vec<Removal> {
         let (sure, unsure): (Vec<_>, Vec<_>) = removals.into_iter().partition(|(_, sure)| *sure);
-        let mut left = Vec::new();
         let asked = unsure.into_iter().map(|(removal, _)| removal).collect();
         let mut gone: Vec<Removal> = sure.into_iter().map(|(removal, _)| removal).collect();
         for (removal, answer) in self.read_ids(asked, |removal| &removal.id).await {

@@ -44,6 +44,8 @@ struct Accepted {
     /// The ids that give up their host and path with the reload.
     going: BTreeSet<Arc<str>>,
     has_uploaded: bool,
+    /// The removals that are not sent before the first reload.
+    postponed: Vec<Removal>,
 }
 
 /// Brings one member in line with these entries.
@@ -147,6 +149,8 @@ impl Batch<'_> {
         let mut writes = self.inspect_writes(writes).await;
         self.set_marker_aside(&mut writes);
         let removals = self.inspect_removals(removals).await;
+        let (hops, removals) = order::split_hops(removals, &writes, self.mode);
+        accepted.postponed = hops.into_iter().map(|(removal, _)| removal).collect();
         let (inherited, removals) = order::split_inherited(removals, self.entries, self.mode);
         let (before, mut after) =
             order::split_removals(removals, &writes, self.entries, &self.shared.observed());
@@ -214,10 +218,16 @@ impl Batch<'_> {
             }
             let needs_reload = self.wrote || (round == 0 && accepted.has_uploaded);
             if needs_reload && let Err(error) = self.reload().await {
-                let removals: Vec<Removal> = deleted.into_iter().map(|(removal, _)| removal).collect();
+                let removals = deleted.into_iter().map(|(removal, _)| removal);
+                let removals: Vec<Removal> = removals.chain(accepted.postponed).collect();
                 return self.fail_work(&writes, &removals, Vec::new(), &error);
             }
-            removals = self.confirm_deletions(std::mem::take(&mut deleted)).await;
+            removals = self
+                .confirm_deletions(
+                    std::mem::take(&mut deleted),
+                    std::mem::take(&mut accepted.postponed),
+                )
+                .await;
             if round == 0 {
                 self.verify_writes(std::mem::take(&mut writes)).await;
                 self.rewrite_altered(&accepted.going).await;

@@ -1,4 +1,4 @@
-// Sends a copy to its sink. The script goes on after the source has stopped waiting.
+// Sends a copy to the decoder. The script goes on after the source has stopped waiting.
 var rw = {
   DoProcessRequest: function (request) {
     var copy = JSON.parse(b64dec(request.Body));
@@ -11,9 +11,11 @@ var rw = {
     });
     var host = /^(\[[0-9a-f:.]+\]|[\w.-]+)(:\d+)?$/i.test(headers.Host) ? headers.Host : "unknown.invalid";
     delete headers.Expect;
-    // The URL begins with the path of the source.
-    var url = copy.url.replace(/^(?:[a-z]+:\/\/[^\/?]*)?\/[^\/?]*/, "");
-    TykMakeHttpRequest(JSON.stringify({Method: copy.method, Domain: "http://" + host, Resource: copy.sink + url, Headers: headers, Body: copy.body}));
+    try {
+      TykMakeHttpRequest(JSON.stringify({Method: copy.method, Domain: "http://" + host, Resource: copy.url, Headers: headers, Body: copy.body}));
+    } catch (error) {
+      // A reload has released this engine, and the copy is lost.
+    }
     return JSON.stringify({Request: {URL: "/", IgnoreBody: true, ReturnOverrides: {ResponseCode: 200, ResponseBody: " "}}});
   }
 };

@@ -29,6 +29,7 @@ impl Matching<'_> {
             branches,
             is_conditional,
             has_selector: matches!(front, Some(Front::Selector)),
+            is_server_name: false,
             pattern: choice.find_pattern().map(Box::new),
         };
         let plan_front = |front: Front| {

@@ -6,7 +6,7 @@ use super::Matching;
 use crate::{
     model::{
         ranked::{
-            guards::{name_client_guard, name_guard},
+            guards::{name_client_guard, name_guard, name_server_name},
             isolation::Door,
             selectors::name_fronts,
         },
@@ -24,7 +24,7 @@ impl Matching<'_> {
         door: &Door<'_>,
         protection: &Protection<'_>,
     ) {
-        let mut keys = Vec::new();
+        let mut keys = Vec::from_iter(port.filter(|port| port.is_secure).map(|_| name_server_name(port)));
         for choice in self.list_choices(port) {
             let kept = self.recall(choice, door);
             keys.extend(kept.list_keys());

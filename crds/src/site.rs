@@ -127,8 +127,8 @@ pub struct HttpsRedirect {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct StatusAdditions {
-    /// A copy of the annotations in which Routewright records aliases, rules and kept settings. It restores them after
-    /// `kubectl replace`. Absent if globalAlias says everything.
+    /// A copy of the annotations in which Routewright records aliases, rules, kept settings and the privacy of the
+    /// website. It restores them after `kubectl replace`. Absent if globalAlias says everything.
     #[schemars(extend("x-kubernetes-map-type" = "atomic"))]
     pub records: Option<BTreeMap<String, String>>,
 }

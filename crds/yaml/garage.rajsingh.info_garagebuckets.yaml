@@ -865,9 +865,9 @@ spec:
                 additionalProperties:
                   type: string
                 description: >-
-                  A copy of the annotations in which Routewright records aliases, rules and kept
-                  settings. It restores them after `kubectl replace`. Absent if globalAlias says
-                  everything.
+                  A copy of the annotations in which Routewright records aliases, rules, kept
+                  settings and the privacy of the website. It restores them after `kubectl replace`.
+                  Absent if globalAlias says everything.
                 type: object
                 x-kubernetes-map-type: atomic
               size:

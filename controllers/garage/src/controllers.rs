@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use reconcile_kit::{
-    Context, ErrorClass, Operator, ReconcileError,
+    Context, ErrorClass, Operator, PerObject, ReconcileError,
     cache::{Listener, Origin},
     metrics::Metrics,
     operator::ControllerBuilder,
@@ -147,14 +147,20 @@ fn register_keys(operator: Operator, caches: &Caches, options: &Options) -> Oper
 fn register_buckets(operator: Operator, caches: &Caches, options: &Options) -> Operator {
     let events = Arc::new(operator.context().events::<BucketController>());
     let rivals = Rivals::new(caches, &options.cluster_domain);
-    let builder = add_bucket_controller(operator, caches, &rivals, options);
+    let new_reservations = operator.context().per_object::<BucketController, _>();
+    let builder = add_bucket_controller(operator, caches, &rivals, &new_reservations, options);
     let queue = builder.queue();
     watch_facts(watch_scheme(watch_aliases(builder, caches), caches), caches)
         .enabled_by(FEATURE, options.buckets)
         .predicate(needs_reconcile)
         .listens(&caches.buckets, rivals.on_bucket(&queue))
         .listens(&caches.clusters, rivals.on_cluster(&queue))
-        .effects(BucketEffects::new(options.access.clone(), rivals, events))
+        .effects(BucketEffects::new(
+            options.access.clone(),
+            rivals,
+            events,
+            new_reservations,
+        ))
         .status(bucket::CONTRACT)
 }
 
@@ -176,6 +182,7 @@ fn add_bucket_controller(
     operator: Operator,
     caches: &Caches,
     rivals: &Rivals,
+    new_reservations: &PerObject<String>,
     options: &Options,
 ) -> ControllerBuilder<BucketController> {
     let context = operator.context();
@@ -184,7 +191,13 @@ fn add_bucket_controller(
         users: exposure::controllers::view_children(&context, caches),
         unused_since: context.per_object::<BucketController, _>(),
     };
-    let controller = BucketController::new(caches.clone(), rivals.clone(), keys.clone(), old_aliases);
+    let controller = BucketController::new(
+        caches.clone(),
+        rivals.clone(),
+        keys.clone(),
+        old_aliases,
+        new_reservations.clone(),
+    );
     KeyCheck::watch_keys(keys.as_ref(), operator.controller(controller))
 }
 

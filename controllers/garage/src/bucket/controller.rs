@@ -1,12 +1,17 @@
 //! Joins `plan` and `report` to the framework. No decision lives here.
 
-use reconcile_kit::{Controller, End, Outcome, Plan, ReconcileError, Report, Request};
+use reconcile_kit::{Controller, End, Outcome, PerObject, Plan, ReconcileError, Report, Request};
 
 use super::{
     BucketPlan, BucketState, DRIFT, KeyCheck, OldAliases, old_aliases::RECHECK, ownership::Rivals, plan,
     progress::add_generation, records::add_records, report, report_error,
 };
-use crate::facts::{Bucket, caches::Caches, remainder::note_ignored};
+use crate::facts::{
+    Bucket,
+    caches::Caches,
+    reference::{name_of, namespace_of},
+    remainder::note_ignored,
+};
 
 /// Reconciles GarageBuckets with the buckets in Garage.
 pub struct BucketController {
@@ -14,6 +19,7 @@ pub struct BucketController {
     rivals: Rivals,
     keys: Option<KeyCheck>,
     old_aliases: OldAliases,
+    new_reservations: PerObject<String>,
 }
 
 impl BucketController {
@@ -22,13 +28,25 @@ impl BucketController {
         rivals: Rivals,
         keys: Option<KeyCheck>,
         old_aliases: OldAliases,
+        new_reservations: PerObject<String>,
     ) -> Self {
         Self {
             caches,
             rivals,
             keys,
             old_aliases,
+            new_reservations,
         }
+    }
+
+    fn take_reservation(&self, bucket: &Bucket) -> Option<String> {
+        let (meta, mut taken) = (&bucket.metadata, None);
+        self.new_reservations
+            .remove_if(namespace_of(meta), name_of(meta), |uid, alias| {
+                taken = (meta.uid.as_deref() == Some(uid)).then(|| std::mem::take(alias));
+                true
+            });
+        taken
     }
 }
 
@@ -77,7 +95,7 @@ impl Controller for BucketController {
             report.outcome = Outcome::RequeueAfter(RECHECK);
         }
         note_ignored(
-            add_generation(add_records(report, bucket), bucket),
+            add_generation(add_records(report, bucket, self.take_reservation(bucket)), bucket),
             bucket.additions().ignored.as_deref(),
         )
     }

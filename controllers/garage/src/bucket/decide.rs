@@ -325,7 +325,8 @@ fn next_deleting(
     // may have happened late.
     let (own, written) = own_reservation(wanted, known);
     Ok(match &observed.by_reservation {
-        _ if !written => Step::End(End::Gone),
+        // A replace drops the annotation of a bound bucket, but not the memory of an unanswered creation.
+        _ if !written && known.creation == Creation::Settled => Step::End(End::Gone),
         Lookup::Unknown => Step::Look(Question::Reservation(own)),
         Lookup::Absent if known.creation == Creation::Open => Step::End(End::Stay(Refusal::new(
             RefusalReason::CreationUnanswered,

@@ -13,17 +13,17 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use super::{
-    BlockReason, BucketController, BucketPlan, BucketState, Creation, DriveError, End, Known, Recorder,
-    Usage, WantedBucket, Work, alias_binds::AliasBinds, doubts::Doubts, drive, ownership::Rivals,
-    pending_creates::PendingCreates, plan::is_foreign, records::list_lost, restore::restore_by_alias,
-    status::usage_to_publish,
+    BlockReason, BucketController, BucketPlan, BucketState, Creation, DriveError, End, Known,
+    RESERVATION_ANNOTATION, Recorder, Usage, WantedBucket, Work, alias_binds::AliasBinds, doubts::Doubts,
+    drive, ownership::Rivals, pending_creates::PendingCreates, plan::is_foreign, records::list_lost,
+    restore::restore_by_alias, status::usage_to_publish,
 };
 use crate::{
     admin::{AdminError, AdminErrorClass, BucketId, BucketInfo, CanonicalEndpoint, GarageAdmin},
     connect_only::{HandleVerdict, admin_access::Access},
     facts::{
         Bucket,
-        protection::{PRIVATE_ANNOTATION, is_marked_private, needs_mark},
+        protection::{PRIVATE_ANNOTATION, needs_mark},
         reference::cluster_of,
     },
     last_access::LastAccess,
@@ -44,10 +44,17 @@ pub struct BucketEffects {
     creates: PendingCreates,
     binds: AliasBinds,
     doubts: Doubts,
+    /// The reservation of a run that has bound no bucket. The report takes it, so that its copy costs no second write.
+    new_reservations: PerObject<String>,
 }
 
 impl BucketEffects {
-    pub(crate) fn new(access: Arc<dyn Access>, rivals: Rivals, events: Arc<dyn EventSink>) -> Self {
+    pub(crate) fn new(
+        access: Arc<dyn Access>,
+        rivals: Rivals,
+        events: Arc<dyn EventSink>,
+        new_reservations: PerObject<String>,
+    ) -> Self {
         Self {
             access,
             last_access: LastAccess::default(),
@@ -57,6 +64,7 @@ impl BucketEffects {
             creates: PendingCreates::default(),
             binds: AliasBinds::default(),
             doubts: Doubts::default(),
+            new_reservations,
         }
     }
 
@@ -180,8 +188,8 @@ impl BucketEffects {
         })
     }
 
-    async fn warn_abandoned(&self, bucket: &GarageBucket, why: &str) {
-        let known = Known::of(bucket);
+    async fn warn_abandoned(&self, bucket: &Bucket, why: &str) {
+        let known = Known::recall(bucket);
         let left = match (known.bucket_id, known.reservation) {
             (Some(id), _) => format!("bucket {id}"),
             // A run may have ended between creating a bucket and recording it.
@@ -226,7 +234,7 @@ impl BucketEffects {
 
 async fn mark_private(bucket: &Bucket, owner: &OwnerPatch) -> Result<(), ReconcileError> {
     let is_private = needs_mark(bucket);
-    if is_private == is_marked_private(bucket) {
+    if is_private == bucket.annotations().contains_key(PRIVATE_ANNOTATION) {
         return Ok(());
     }
     owner
@@ -323,7 +331,16 @@ impl Recorder for ObjectRecorder<'_> {
         self.effects.rivals.reserve_id(self.bucket, id)
     }
     async fn persist_annotation(&self, key: &str, value: Option<&str>) -> Result<(), ReconcileError> {
-        self.owner.annotate(key, value).await
+        self.owner.annotate(key, value).await?;
+        if let Some(alias) = value.filter(|_| key == RESERVATION_ANNOTATION) {
+            let WantedBucket {
+                namespace, name, uid, ..
+            } = self.wanted;
+            self.effects
+                .new_reservations
+                .insert(namespace, name, uid, alias.to_owned());
+        }
+        Ok(())
     }
     async fn persist_status_bucket_id(&self, id: &BucketId) -> Result<(), ReconcileError> {
         let answer = self.owner.status(json!({ "bucketId": id.as_str() })).await;
@@ -334,6 +351,9 @@ impl Recorder for ObjectRecorder<'_> {
             self.effects.rivals.release_id(self.bucket);
         }
         answer?;
+        self.effects
+            .new_reservations
+            .remove(&self.wanted.namespace, &self.wanted.name);
         // Another process may have recorded the id for another object, before a change of leader. The cache shows all
         // records in the order of their versions: once it shows this one, it shows every earlier one, and the next run
         // judges by them. No other object can have recorded a bucket that was made for this one.

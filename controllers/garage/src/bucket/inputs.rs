@@ -111,6 +111,8 @@ pub struct Known {
     pub rules: RuleRecord,
     /// [`KEPT_ANNOTATION`]
     pub kept: KeptSettings,
+    /// The website is marked as private.
+    pub is_private: bool,
     /// Another GarageBucket (`namespace/name`) that owns the bucket. This object then neither adopts, changes nor deletes it.
     pub claimed_by: Option<String>,
     /// Creations for this object that were not answered.

@@ -6,7 +6,6 @@ use routewright_crds::{GarageBucket, GarageCluster};
 use super::{
     End, Known, Phase, Refusal, RefusalReason, WantedBucket,
     decide::next_step,
-    records::list_lost,
     step::{Observed, Step},
 };
 use crate::{
@@ -100,7 +99,7 @@ pub fn plan(bucket: &Bucket, facts: &dyn Facts, claimed_by: Option<String>) -> R
     let (namespace, name) = cluster_of(bucket);
     let known = Known {
         claimed_by,
-        ..Known::of(bucket).with_lost(&list_lost(bucket))
+        ..Known::recall(bucket)
     };
     // A retained, claimed or never created bucket needs no call to Garage, so it does not wait for a cluster or a token.
     if deleting

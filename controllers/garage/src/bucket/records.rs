@@ -1,7 +1,8 @@
 //! Copies the records in a bucket's annotations to its status, and finds those that `kubectl replace` has dropped. Pure.
 //!
 //! The annotations decide. Every bound bucket has [`ALIASES_ANNOTATION`], so only its absence shows a loss. A user may
-//! remove another one on purpose.
+//! remove another one on purpose, except the mark of a private website. The reservation has a copy only until the bucket is
+//! bound, because the id then takes its place.
 
 use std::collections::BTreeMap;
 
@@ -9,16 +10,18 @@ use kube::ResourceExt as _;
 use reconcile_kit::{Report, StatusField};
 
 use super::{
-    ALIASES_ANNOTATION, KEPT_ANNOTATION, KeptSettings, Known, RULES_ANNOTATION, RuleRecord,
-    inputs::recorded_id, parse_aliases,
+    ALIASES_ANNOTATION, KEPT_ANNOTATION, KeptSettings, Known, RESERVATION_ANNOTATION, RULES_ANNOTATION,
+    RuleRecord, inputs::recorded_id, parse_aliases,
 };
 use crate::facts::{
     Bucket,
     alias::is_reservation,
     bucket::RECORDS,
+    protection::{PRIVATE_ANNOTATION, needs_mark},
     reference::{name_wanted_alias, non_empty},
 };
 
+/// The records of a bound bucket that are restored together.
 const KEYS: [&str; 3] = [ALIASES_ANNOTATION, KEPT_ANNOTATION, RULES_ANNOTATION];
 
 /// Values of annotations, by key.
@@ -26,12 +29,13 @@ pub(super) type Records = BTreeMap<&'static str, String>;
 
 /// Lists the records that only the status still has.
 pub(super) fn list_lost(bucket: &Bucket) -> Records {
-    let annotations = bucket.annotations();
-    if annotations.contains_key(ALIASES_ANNOTATION) || recorded_id(bucket).is_none() {
+    if recorded_id(bucket).is_none() {
+        return select_lost(bucket, &[RESERVATION_ANNOTATION]);
+    }
+    if bucket.annotations().contains_key(ALIASES_ANNOTATION) {
         return Records::new();
     }
-    let mut lost = select(&bucket.additions().shown_records);
-    lost.retain(|key, _| !annotations.contains_key(*key));
+    let mut lost = select_lost(bucket, &KEYS);
     // A single alias has no copy. The state machine records the wanted one by itself.
     let wanted = name_wanted_alias(bucket);
     let shown = bucket
@@ -44,16 +48,30 @@ pub(super) fn list_lost(bucket: &Bucket) -> Records {
     lost
 }
 
-fn select(all: &BTreeMap<String, String>) -> Records {
-    let found = KEYS
-        .into_iter()
-        .filter_map(|key| Some((key, all.get(key)?.clone())));
-    found.collect()
+fn select_lost(bucket: &Bucket, keys: &[&'static str]) -> Records {
+    let copies = &bucket.additions().shown_records;
+    let absent = keys
+        .iter()
+        .filter(|key| !bucket.annotations().contains_key(**key));
+    absent
+        .filter_map(|key| Some((*key, copies.get(*key)?.clone())))
+        .collect()
 }
 
 impl Known {
-    /// Adds the records that the object has lost.
-    pub(super) fn with_lost(mut self, lost: &Records) -> Self {
+    /// Reads the records on the object, with those that it has lost.
+    pub(super) fn recall(bucket: &Bucket) -> Self {
+        let known = Self {
+            is_private: needs_mark(bucket),
+            ..Self::of(bucket)
+        };
+        known.with_lost(&list_lost(bucket))
+    }
+
+    fn with_lost(mut self, lost: &Records) -> Self {
+        if let Some(reservation) = lost.get(RESERVATION_ANNOTATION) {
+            self.reservation = Some(reservation.clone());
+        }
         if let Some(aliases) = lost.get(ALIASES_ANNOTATION) {
             self.aliases = parse_aliases(aliases);
         }
@@ -68,13 +86,21 @@ impl Known {
 
     /// Returns `status.records`. It leaves out a single alias, which `status.globalAlias` shows.
     pub(super) fn copy_records(&self) -> Records {
-        let values = [
-            (self.aliases.len() > 1).then(|| self.aliases.join(",")),
-            self.kept.to_annotation(),
-            self.rules.annotated.to_annotation(),
+        let reservation = self.reservation.as_ref().filter(|_| self.bucket_id.is_none());
+        let pairs = [
+            (
+                ALIASES_ANNOTATION,
+                (self.aliases.len() > 1).then(|| self.aliases.join(",")),
+            ),
+            (KEPT_ANNOTATION, self.kept.to_annotation()),
+            (RULES_ANNOTATION, self.rules.annotated.to_annotation()),
+            (RESERVATION_ANNOTATION, reservation.cloned()),
+            (PRIVATE_ANNOTATION, self.is_private.then(|| "true".to_owned())),
         ];
-        let pairs = KEYS.into_iter().zip(values);
-        pairs.filter_map(|(key, value)| Some((key, value?))).collect()
+        pairs
+            .into_iter()
+            .filter_map(|(key, value)| Some((key, value?)))
+            .collect()
     }
 }
 
@@ -85,11 +111,12 @@ pub(super) fn to_field(records: &Records) -> StatusField {
     StatusField::Set(serde_json::json!(records))
 }
 
-/// Adds the copy to the report of a run that has not reached its end.
-pub(super) fn add_records(report: Report, bucket: &Bucket) -> Report {
+/// Adds the copy to the report of a run that has not reached its end. `bucket` does not show a `new_reservation` of that run.
+pub(super) fn add_records(report: Report, bucket: &Bucket, new_reservation: Option<String>) -> Report {
     if report.conditions.is_empty() || report.fields.iter().any(|(name, _)| *name == RECORDS) {
         return report;
     }
-    let known = Known::of(bucket).with_lost(&list_lost(bucket));
+    let mut known = Known::recall(bucket);
+    known.reservation = new_reservation.or(known.reservation);
     report.field(RECORDS, to_field(&known.copy_records()))
 }

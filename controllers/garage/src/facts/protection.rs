@@ -26,8 +26,10 @@ pub(crate) fn count_extensions(bucket: &Bucket) -> Option<usize> {
     )
 }
 
+/// The copy in the status counts too, because exposure may see a replaced object before the annotation is back.
 pub(crate) fn is_marked_private(bucket: &Bucket) -> bool {
     bucket.annotations().contains_key(PRIVATE_ANNOTATION)
+        || bucket.additions().shown_records.contains_key(PRIVATE_ANNOTATION)
 }
 
 /// Whether the bucket should have [`PRIVATE_ANNOTATION`]. Only a list of filters, or the end of the route, removes it.

@@ -1,9 +1,12 @@
 //! Stories of a real site in Garage: its routing rules and fallback, its settings at an adoption, and its gauges.
 
+use std::collections::BTreeSet;
+
+use routewright::app::Options;
 use routewright_garage::{
-    admin::{BucketQuotas, BucketUpdate, Call, GarageAdmin as _, WebsiteUpdate},
+    admin::{AdminErrorClass, BucketQuotas, BucketUpdate, Call, GarageAdmin as _, WebsiteUpdate},
     bucket::{KEPT_ANNOTATION, RULES_ANNOTATION, WantedBucket, drive},
-    testing::{FakeOwner, KillableAdmin, KillableOwner, Points},
+    testing::{FakeOwner, Fault, KillableAdmin, KillableOwner, Points},
 };
 use serde_json::{Value, json};
 
@@ -291,18 +294,144 @@ async fn an_index_document_with_a_leading_slash_means_the_key_without_it() {
     assert_eq!(held(&world)["website"]["indexDocument"], "home.html");
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_private_site_that_loses_its_filters_and_its_route_gets_no_open_route() {
-    let (world, server) = (World::new(), server(true));
-    let login = json!({"type": "ExtensionRef", "extensionRef": {"group": "example.org", "kind": "Login", "name": "staff"}});
-    let gateway = json!({"parentRefs": [{"name": "public"}], "filters": [login]});
-    let site = blog_with(json!({"websiteExposure": {"gateway": gateway, "backendRef": {"name": "garage"}}}));
+/// Returns the object with a route that has a login, or that lacks the field `filters`.
+fn with_route(mut object: Value, has_login: bool) -> Value {
+    let mut gateway = json!({"parentRefs": [{"name": "public"}]});
+    if has_login {
+        let login = json!({"group": "example.org", "kind": "Login", "name": "staff"});
+        gateway["filters"] = json!([{"type": "ExtensionRef", "extensionRef": login}]);
+    }
+    object["spec"]["websiteExposure"] = json!({"gateway": gateway, "backendRef": {"name": "garage"}});
+    object
+}
+
+fn route_flags() -> Options {
+    Options {
+        enable_gateway_api: true,
+        ..flags()
+    }
+}
+
+async fn start_with_routes(world: &World, site: Value) -> Story {
+    let server = server(true);
     for object in [token(TOKEN), handle(), site] {
         put(&server, object);
     }
-    let mut options = flags();
-    options.enable_gateway_api = true;
-    let mut story = Story::beside(server, &options, Some(world.access())).await;
+    Story::beside(server, &route_flags(), Some(world.access())).await
+}
+
+/// Lists the annotations of buckets that the manual calls stored data.
+fn list_stored_annotations() -> BTreeSet<String> {
+    let path = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../docs/src/reference/stored-formats.md"
+    );
+    let page = std::fs::read_to_string(path).unwrap();
+    let section = page.split("\n## ").find(|one| one.starts_with("Buckets"));
+    let rows = section.unwrap().lines();
+    rows.filter_map(|row| {
+        Some(
+            row.strip_prefix("| annotation | `")?
+                .split_once('`')?
+                .0
+                .to_owned(),
+        )
+    })
+    .collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn every_annotation_with_state_survives_a_replace() {
+    for is_running in [true, false] {
+        // Given a bucket whose creation fails
+        let new_world = World::new();
+        new_world.lacks(&[Call::CreateBucket]);
+        let new = start_with_routes(&new_world, blog()).await;
+        // And an adopted private site with a fallback, whose old alias cannot be freed
+        let old_world = World::new();
+        let mut site = create_legacy(&old_world).await;
+        site["spec"]["website"] = json!({"enabled": true, "fallbackDocument": "app.html"});
+        let mut old = start_with_routes(&old_world, with_route(site.clone(), true)).await;
+        old_world.lacks(&[Call::RemoveBucketAlias]);
+        site["spec"]["globalAlias"] = json!("manual");
+        edit_spec(&mut old, json!({"globalAlias": "manual"})).await;
+
+        let mut seen = BTreeSet::new();
+        for (world, mut story, object) in [
+            (new_world, new, blog()),
+            (old_world, old, with_route(site, false)),
+        ] {
+            after(&mut story, 400).await;
+            let annotations = story.bucket()["metadata"]["annotations"].clone();
+            seen.extend(annotations.as_object().unwrap().keys().cloned());
+            // When each is replaced, and neither its spec nor Garage tells what the annotations said
+            world.lacks(&[Call::GetBucketInfo]);
+            if !is_running {
+                story.stop().await;
+            }
+            replace(&mut story, &object).await;
+            if !is_running {
+                story.restart(&route_flags()).await;
+            }
+            // Then they return
+            assert_eq!(
+                story.bucket()["metadata"]["annotations"],
+                annotations,
+                "{is_running}"
+            );
+        }
+        assert_eq!(seen, list_stored_annotations());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replaced_object_still_deletes_the_bucket_of_a_late_creation() {
+    // Given a bucket whose first creation was not answered
+    let world = World::new();
+    world
+        .garage
+        .fail(Call::CreateBucket, Fault::Before(AdminErrorClass::Timeout));
+    let mut story = world.story([token(TOKEN), handle(), blog()]).await;
+    after(&mut story, 20).await;
+    assert_eq!(phase(&story), "Ready");
+    let mut log = world.garage.log().into_iter();
+    let (_, reservation) = log.find(|(call, _)| *call == Call::CreateBucket).unwrap();
+    // When the object is replaced and deleted, and that creation takes effect
+    replace(&mut story, &blog()).await;
+    world.garage.create_bucket(&reservation).await.unwrap();
+    delete(&story);
+    gone(&story).await;
+    assert_eq!(world.buckets().await, Vec::<Vec<String>>::new());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_private_site_that_is_replaced_without_its_filters_gets_no_open_route() {
+    for is_running in [true, false] {
+        let world = World::new();
+        let mut story = start_with_routes(&world, with_route(blog(), true)).await;
+        if !is_running {
+            story.stop().await;
+        }
+        replace(&mut story, &with_route(blog(), false)).await;
+        assert!(story.server.delete("HTTPRoute", "web", "blog-website"));
+        story.settle().await;
+        story.restart(&route_flags()).await;
+        assert_eq!(story.route(), None, "{is_running}");
+        assert!(story.says().contains("write filters: []"), "{}", story.says());
+
+        // An empty list opens the site, and leaves no mark.
+        let mut open = with_route(blog(), false);
+        open["spec"]["websiteExposure"]["gateway"]["filters"] = json!([]);
+        replace(&mut story, &open).await;
+        assert!(story.route().is_some());
+        assert!(!story.bucket().to_string().contains("private-website"));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_private_site_that_loses_its_filters_and_its_route_gets_no_open_route() {
+    let (world, options) = (World::new(), route_flags());
+    let mut story = start_with_routes(&world, with_route(blog(), true)).await;
     story.stop().await;
     story.edit(json!({"spec": {"websiteExposure": {"gateway": {"filters": null}}}}));
     assert!(story.server.delete("HTTPRoute", "web", "blog-website"));

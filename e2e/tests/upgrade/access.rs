@@ -1,4 +1,5 @@
-//! The policy and the API key of `life/access.yaml`: where Tyk has them, their restore, and their effect on requests.
+//! The policy and the API key of `life/access.yaml`: where Tyk has them, their restore, and their effect on requests. Also
+//! the answers of the routes of `life/filters.yaml`.
 
 use k8s_openapi::ByteString;
 use routewright_e2e::Result;
@@ -30,24 +31,42 @@ pub(crate) async fn restore_key(site: &Site, stored: State) -> Result<State> {
     Ok(serde_json::from_str(&json!(stored).to_string().replace(old, new)).unwrap())
 }
 
-/// The recorded key opens its route, and no other request does.
+/// The recorded key opens its routes, and no other request does.
 pub(crate) async fn check_key_opens(site: &Site, recorded: &State) -> Result<()> {
     if !recorded.contains_key(SESSION) {
         return Ok(());
     }
     let token = read_token(recorded);
-    for (header, value, status) in [
-        ("X-Key", token.as_str(), 200),
-        ("X-Key", "stranger", 403),
-        ("X-Other", token.as_str(), 401),
-    ] {
-        let headers = [("Host", "members.example.com"), (header, value)];
+    let (key, stranger, misplaced) = (
+        ("X-Key", token.as_str()),
+        ("X-Key", "stranger"),
+        ("X-Other", token.as_str()),
+    );
+    let mut requests = vec![
+        ("members", "/health", key, 200),
+        ("members", "/health", stranger, 403),
+        ("members", "/health", misplaced, 401),
+    ];
+    if recorded.contains_key("GarageBucket storage/intranet") {
+        requests.extend([
+            // A record holds no pages, so Garage answers 404.
+            ("intranet", "/", key, 404),
+            ("intranet", "/", stranger, 403),
+            ("intranet", "/", misplaced, 401),
+            ("portal", "/health", key, 401),
+            ("portal", "/alive", stranger, 200),
+            ("portal", "/old", stranger, 301),
+        ]);
+    }
+    for (host, path, header, status) in requests {
+        let host = format!("{host}.example.com");
+        let headers = [("Host", host.as_str()), header];
         let headers = headers.map(|(name, value)| (name.to_owned(), value.to_owned()));
-        wait::eventually(&format!("the protected route answers {status}"), SOON, || async {
-            let request =
-                (site.cluster).request(site.tyk.address, HTTP, "GET", "/health", &headers, Vec::new());
+        wait::eventually(&format!("{host}{path} answers {status}"), SOON, || async {
+            let request = (site.cluster).request(site.tyk.address, HTTP, "GET", path, &headers, Vec::new());
             let answer = request.await.map_err(|error| error.to_string())?;
-            (answer.status == status).then_some(()).ok_or(answer.text())
+            let said = format!("{} {}", answer.status, answer.text());
+            (answer.status == status).then_some(()).ok_or(said)
         })
         .await?;
     }

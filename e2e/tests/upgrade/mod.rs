@@ -14,6 +14,7 @@ mod site;
 mod state;
 
 use routewright_e2e::scenario;
+use routewright_e2e::tools::released::LAST_RELEASE;
 
 #[tokio::test]
 #[ignore = "needs a cluster"]
@@ -28,7 +29,10 @@ async fn the_operator_keeps_what_every_released_version_stored() {
             }
             // The records share their names and the cluster's id, so they take turns.
             let names = record::list_names();
-            assert!(names.len() >= 9, "a released record is missing: {names:?}");
+            assert!(
+                names.len() >= 12 && names.contains(LAST_RELEASE),
+                "a released record is missing: {names:?}"
+            );
             let start = std::env::var("REPLAY").unwrap_or_default();
             let names: Vec<_> = names.iter().filter(|name| name.starts_with(&start)).collect();
             assert!(!names.is_empty(), "REPLAY={start} selects no record");

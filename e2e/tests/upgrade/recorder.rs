@@ -101,6 +101,13 @@ async fn create_objects(site: &Site, values: &Value) -> Result<()> {
     }
     if values["tyk"].get("sessions").is_some() {
         apply("access.yaml")?;
+        if sh::run(sh::command(operator::binary()?, ["crds"]))?.contains("AuthenticationFilter") {
+            apply("filters.yaml")?;
+            let rights =
+                ["members", "intranet-website"].map(|name| json!({"kind": "HTTPRoute", "name": name}));
+            let edit = json!({"spec": {"access_rights_array": rights}});
+            site.storage.merge("SecurityPolicy", "members", edit).await?;
+        }
     }
     if values["tyk"].get("extensions").is_some() {
         apply("extensions.yaml")?;

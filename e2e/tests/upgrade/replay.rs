@@ -125,6 +125,9 @@ async fn start_operator(site: &Site, operator: &mut Operator, state: &State) -> 
     if select(state, "TykSession").next().is_some() {
         controllers.extend(["tyk-securitypolicy", "tyk-session"]);
     }
+    if select(state, "AuthenticationFilter").next().is_some() {
+        controllers.push("tyk-authenticationfilter");
+    }
     looked_by(operator, &controllers).await?;
     site.settle(operator).await?;
     looked_by(operator, &controllers).await?;

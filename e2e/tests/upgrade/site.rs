@@ -118,7 +118,7 @@ impl Site {
     pub(crate) async fn delete_managed(&self) -> Result<()> {
         self.delete_all("garagekeys,tyksessions")?;
         self.delete_all("garagebuckets,securitypolicies,httproutes")?;
-        self.delete_all("tykoasapidefinitions,listenersets,gateways,gatewayclasses")?;
+        self.delete_all("authenticationfilters,tykoasapidefinitions,listenersets,gateways,gatewayclasses")?;
         self.delete_all("operatorcontexts,garageclusters,garagereferencegrants")?;
         wait::eventually("the children are gone", SOON, || async {
             let left = state::read_objects(self, &KINDS, "").await;

@@ -43,7 +43,7 @@ const GARAGE: &str = "garage.rajsingh.info/v1beta1";
 const GATEWAY: &str = "gateway.networking.k8s.io/v1";
 const TYK: &str = "tyk.tyk.io/v1alpha1";
 
-pub(crate) const KINDS: [Kind; 21] = [
+pub(crate) const KINDS: [Kind; 22] = [
     kind("Namespace", "v1", "namespaces", false),
     kind("ConfigMap", "v1", "configmaps", false),
     kind("Secret", "v1", "secrets", false),
@@ -70,6 +70,12 @@ pub(crate) const KINDS: [Kind; 21] = [
     kind("HTTPRoute", GATEWAY, "httproutes", true),
     kind("SecurityPolicy", TYK, "securitypolicies", true),
     kind("TykSession", TYK, "tyksessions", true),
+    kind(
+        "AuthenticationFilter",
+        "routewright.dev/v1alpha1",
+        "authenticationfilters",
+        true,
+    ),
 ];
 
 pub(crate) fn text(value: &Value) -> &str {

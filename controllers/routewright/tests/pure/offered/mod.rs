@@ -20,7 +20,7 @@ fn read(path: &str) -> String {
 fn read_sources_with(word: &str) -> Vec<String> {
     fn collect(path: &Path, texts: &mut Vec<String>) {
         let name = path.to_string_lossy();
-        if path.is_dir() {
+        if path.is_dir() && !path.ends_with("tests") {
             for entry in fs::read_dir(path).unwrap() {
                 collect(&entry.unwrap().path(), texts);
             }

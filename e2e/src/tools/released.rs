@@ -78,7 +78,9 @@ impl Workshop {
     pub fn install_from_packages(&self) -> Result<PathBuf> {
         let (packed, unpacked) = (self.empty("packed")?, self.empty("unpacked")?);
         let mut package = sh::command("cargo", ["package", "--workspace", "--locked", "--no-verify"]);
-        package.args(["--allow-dirty", "--target-dir"]).arg(&packed);
+        package
+            .args(["--offline", "--allow-dirty", "--target-dir"])
+            .arg(&packed);
         package.current_dir(repository());
         sh::run(package)?;
 

@@ -1,6 +1,6 @@
 //! The incremental answer equals the one from scratch, and `Changes` is exactly what changed.
 //!
-//! `TYK_MODEL_SEQUENCES` sets the number of sequences, and scales the other searches alike. The default is 1 000, and the
+//! `TYK_MODEL_SEQUENCES` sets the number of sequences, and scales most other searches alike. The default is 1 000, and the
 //! part `sim` plays 10 000.
 
 use std::collections::BTreeMap;
@@ -199,7 +199,8 @@ fn incremental_equals_scratch_with_grpc_tls_and_sessions() {
 #[test]
 fn on_a_port_that_demands_certificates_only_guards_lack_a_secret_domain() {
     let (settings, mut guards) = (with_every_protocol(), 0);
-    for seed in 0..scale(3_000) {
+    // Fewer seeds would meet almost no guard.
+    for seed in 0..3_000 {
         let mut model = Model::new(settings.clone());
         model.apply_all(
             random_protocols::objects(&mut Random::new(seed))
@@ -235,7 +236,7 @@ fn on_a_port_that_demands_certificates_only_guards_lack_a_secret_domain() {
             }
         }
     }
-    assert!(guards > scale(20), "{guards}");
+    assert!(guards > 20, "{guards}");
 }
 
 #[test]

@@ -84,7 +84,7 @@ enum What {
     /// buckets and keys, against raw calls of Garage's Admin API.
     Bench {
         /// How many buckets, one measurement each; or `tyk` or `tyk-alone`, then any of the parts `race`, `edits`, `growth`,
-        /// `served` and `requests`, and numbers of routes in place of the usual ones; or `keys`, then a number (1000).
+        /// `served`, `requests`, `kinds` and `sites`, and numbers of routes in place of the usual ones; or `keys`, then a number (1000).
         #[arg(value_name = "WHAT", default_values_t = ["1000".to_owned(), "10000".to_owned()])]
         what: Vec<String>,
     },
@@ -416,7 +416,8 @@ fn measure(what: &[String]) -> Result<ExitCode> {
             .map(|w| w.parse().map_err(|_| unknown(w)))
             .collect::<Result<_>>()?,
     };
-    if std::env::var_os(PROFILE).is_none() {
+    let measures_operator = tyk.as_ref().is_none_or(bench::tyk::Selection::measures_operator);
+    if measures_operator && std::env::var_os(PROFILE).is_none() {
         // Figures are of the release build: this program again, with the profile set.
         let program = std::env::current_exe().map_err(|source| Error::Io {
             what: "find this program".to_owned(),

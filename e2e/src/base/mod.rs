@@ -3,6 +3,7 @@
 pub mod audit;
 pub mod env;
 pub mod error;
+pub mod jwt;
 pub mod net;
 pub mod s3;
 pub mod sh;

@@ -35,6 +35,10 @@ enum Benchmark {
     Changes,
     /// The cost of a request in a real gateway, with 10 and 1 000 routes.
     Requests,
+    /// The costs of each kind of route in a real gateway, with 30 and 300 routes.
+    Kinds,
+    /// 100 and 1 000 hosts with an HTTPS route and a redirect in a real gateway, compared with Traefik.
+    Sites,
     /// The memory for 5 000 routes on one and on five Pods.
     Replicas,
     /// The time to fill a new Pod with 1 000 routes.
@@ -69,12 +73,14 @@ impl Selection {
                 ("served", _) => benchmarks.push(Benchmark::Served),
                 ("changes", _) => benchmarks.push(Benchmark::Changes),
                 ("requests", _) => benchmarks.push(Benchmark::Requests),
+                ("kinds", _) => benchmarks.push(Benchmark::Kinds),
+                ("sites", _) => benchmarks.push(Benchmark::Sites),
                 ("replicas", _) => benchmarks.push(Benchmark::Replicas),
                 ("fill", _) => benchmarks.push(Benchmark::Fill),
                 (_, Ok(count @ 1..)) => counts.push(count),
                 _ => {
                     let message = format!(
-                        "{word:?}: write race, edits, growth, served, changes, requests, replicas, fill or a number of routes"
+                        "{word:?}: write race, edits, growth, served, changes, requests, kinds, sites, replicas, fill or a number of routes"
                     );
                     return Err(Error::other(message));
                 }
@@ -90,6 +96,13 @@ impl Selection {
         }))
     }
 
+    /// Whether a figure depends on the operator's build. The other benchmarks only ask it for documents.
+    pub fn measures_operator(&self) -> bool {
+        let is_of_tyk =
+            |one: &Benchmark| matches!(one, Benchmark::Requests | Benchmark::Kinds | Benchmark::Sites);
+        !self.benchmarks.iter().all(is_of_tyk)
+    }
+
     fn counts_or<'a>(&'a self, usual: &'a [usize]) -> &'a [usize] {
         if self.counts.is_empty() {
             usual
@@ -103,17 +116,21 @@ impl Selection {
     }
 }
 
-/// Runs the selected benchmark that needs no cluster. Returns the folder of the results if no other one is selected.
+/// Runs the selected benchmarks that need no cluster. Returns the folder of the results if no other one is selected.
 ///
 /// # Errors
 /// When something does not run; never for a figure.
 pub fn run_without_cluster(selection: &Selection) -> Result<Option<PathBuf>> {
-    if !selection.benchmarks.contains(&Benchmark::Requests) {
-        return Ok(None);
+    let mut folder = None;
+    for benchmark in &selection.benchmarks {
+        folder = Some(match benchmark {
+            Benchmark::Requests => requests::run(selection.counts_or(&[10, 1_000]))?,
+            Benchmark::Kinds => requests::managed::kinds::run(selection.counts_or(&[30, 300]))?,
+            Benchmark::Sites => requests::managed::sites::run(selection.counts_or(&[100, 1_000]))?,
+            _ => continue,
+        });
     }
-    let folder = requests::run(selection.counts_or(&[10, 1_000]))?;
-    let is_done = selection.benchmarks.iter().all(|one| *one == Benchmark::Requests);
-    Ok(is_done.then_some(folder))
+    Ok(folder.filter(|_| !selection.measures_operator()))
 }
 
 /// Runs the other selected benchmarks and writes the results of each; returns their folder.

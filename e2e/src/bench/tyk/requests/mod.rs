@@ -2,6 +2,8 @@
 
 mod gateway;
 mod load;
+pub(super) mod managed;
+mod options;
 mod places;
 mod route_shapes;
 mod tokens;
@@ -15,20 +17,18 @@ use serde_json::json;
 
 use self::gateway::Gateway;
 use self::load::{Backend, Sample};
+use self::options::ROWS;
 use self::places::{Layout, Place};
 use self::route_shapes::{Row, Setup};
 use self::tokens::{Issuer, POLICY};
-use crate::base::env::read_variable;
 use crate::base::error::{Error, Result};
-use crate::base::sh::{self, say};
+use crate::base::sh::say;
 use crate::bench::folder;
 use crate::install::operator;
 use crate::install::tyk::Which;
 
-/// Seconds of load for each row, and again for its baseline.
-const SECONDS: &str = "BENCH_SECONDS";
-/// Parts of the names of the rows to measure, separated by `|`.
-const ROWS: &str = "BENCH_ROWS";
+/// The reloads of one measurement. Not each of them meets a garbage collection.
+const RELOADS: u32 = 3;
 
 /// The figures of one row for one number of routes.
 #[derive(Debug, Serialize)]
@@ -53,30 +53,22 @@ fn describe_baseline(setup: Setup) -> (bool, bool, Layout) {
 /// # Errors
 /// A program is missing, a route is refused, or a request fails; never for a figure.
 pub(super) fn run(counts: &[usize]) -> Result<PathBuf> {
-    if sh::which("wrk").is_none() {
-        return Err(Error::Missing(
-            "wrk in PATH, as the load generator (Debian: apt-get install wrk)".to_owned(),
-        ));
-    }
+    load::require_wrk()?;
     let (program, templates) = Which::require()?;
-    let seconds = match std::env::var(SECONDS).map(|text| text.parse()) {
-        Err(_) => 2,
-        Ok(Ok(seconds @ 1..)) => seconds,
-        Ok(_) => return Err(Error::other(format!("{SECONDS} must be a whole number above 0"))),
-    };
+    let seconds = options::read_seconds(2)?;
     let (operator, folder, backend) = (operator::binary()?, folder()?, Backend::start()?);
     let start = |name: &str, documents: &[_], variables: &_| {
         Gateway::start(&program, &templates, &folder.join(name), documents, variables)
     };
-    let (issuer, part) = (Issuer::start()?, read_variable(ROWS).unwrap_or_default());
-    let is_chosen = |row: &&Row| part.split('|').any(|part| row.name.contains(part));
+    let issuer = Issuer::start()?;
+    let is_chosen = |row: &&Row| options::is_chosen(row.name);
     let setups = Setup::ALL
         .into_iter()
         .filter(|setup| setup.rows().iter().any(|row| is_chosen(&row)));
     let mut setups: Vec<Setup> = setups.collect();
     setups.sort_by_key(|setup| describe_baseline(*setup));
     if setups.is_empty() {
-        return Err(Error::other(format!("{ROWS}: no row has {part:?} in its name")));
+        return Err(Error::other(format!("{ROWS}: no row has that in its name")));
     }
     let mut all = Vec::new();
     for &routes in counts {
@@ -91,11 +83,11 @@ pub(super) fn run(counts: &[usize]) -> Result<PathBuf> {
                 route_shapes::write_by_hand(&places, backend.port, tokens)
             };
             let by_hand = start("tyk-baseline", &unchanged, &BTreeMap::new())?;
-            let baseline_reload = by_hand.measure_reload()?;
+            let baseline_reload = by_hand.measure_reloads(RELOADS)?;
             for setup in group {
                 let documents = setup.translate(&operator, &places, backend.port, &issuer)?;
                 let gateway = start("tyk-routes", &documents, &setup.list_variables(backend.port[1])?)?;
-                let reload = gateway.measure_reload()?;
+                let reload = gateway.measure_reloads(RELOADS)?;
                 for row in setup.rows().iter().filter(is_chosen) {
                     say(format!("{routes} routes: {}", row.name));
                     let header = tokens.map_or(row.header, |issuer| issuer.header);

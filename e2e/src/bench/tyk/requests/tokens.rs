@@ -3,11 +3,10 @@
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpListener;
 
-use k8s_openapi::ByteString;
-use rcgen::{KeyPair, PKCS_RSA_SHA256, SigningKey as _};
 use serde_json::{Value, json};
 
-use crate::base::error::{Error, IoContext, Result};
+use crate::base::error::{IoContext, Result};
+use crate::base::jwt::SignedToken;
 
 /// The root key of a document that is a policy.
 pub(super) const POLICY: &str = "x-tyk-policy";
@@ -22,19 +21,10 @@ pub(super) struct Issuer {
     pub(super) header: (&'static str, &'static str),
 }
 
-fn encode(bytes: &[u8]) -> String {
-    let standard = json!(ByteString(bytes.to_vec()));
-    let standard = standard.as_str().unwrap_or_default().trim_end_matches('=');
-    standard.replace('+', "-").replace('/', "_")
-}
-
 impl Issuer {
     pub(super) fn start() -> Result<Self> {
-        let fail = |error: rcgen::Error| Error::other(format!("sign a token: {error}"));
-        let key = KeyPair::generate_for(&PKCS_RSA_SHA256).map_err(fail)?;
-        // The DER of a 2048-bit key has 9 bytes before the modulus.
-        let modulus = encode(key.public_key_raw().get(9..9 + 256).unwrap_or_default());
-        let set = json!({"keys": [{"kty": "RSA", "kid": "one", "n": modulus, "e": "AQAB"}]});
+        let claims = json!({"iss": ISSUER, "aud": "shop", "sub": "ada", "exp": 4_000_000_000_u64});
+        let SignedToken { key_set, credential } = SignedToken::new(claims)?;
         let listener = TcpListener::bind("127.0.0.1:0").at("bind", "127.0.0.1")?;
         let jwks_uri = format!("http://{}/keys", listener.local_addr().at("bind", "127.0.0.1")?);
         std::thread::spawn(move || {
@@ -43,19 +33,12 @@ impl Issuer {
                 if head.any(|line| line.is_empty()) {
                     drop(write!(
                         stream,
-                        "HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n{set}"
+                        "HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n{key_set}"
                     ));
                 }
             }
         });
-        let claims = json!({"iss": ISSUER, "aud": "shop", "sub": "ada", "exp": 4_000_000_000_u64});
-        let parts = [json!({"alg": "RS256", "kid": "one"}), claims];
-        let signed = parts.map(|part| encode(part.to_string().as_bytes())).join(".");
-        let token = format!(
-            "Bearer {signed}.{}",
-            encode(&key.sign(signed.as_bytes()).map_err(fail)?)
-        );
-        let header = ("Authorization", &*token.leak());
+        let header = ("Authorization", &*credential.leak());
         Ok(Self { jwks_uri, header })
     }
 

@@ -36,6 +36,11 @@ const BACKOFF: (Duration, Duration) = (Duration::from_millis(500), Duration::fro
 const FORBIDDEN_LIMIT: Duration = Duration::from_secs(30);
 /// A list that stalls for this long is restarted.
 const LIST_LIMIT: Duration = Duration::from_secs(60);
+/// The kinds that often hold hundreds of kilobytes. `kubectl apply` copies those into an annotation, so even their metadata
+/// is that large.
+const LARGE_KINDS: [&str; 2] = ["ConfigMap/v1", "Secret/v1"];
+/// The objects in one page of a list of such a kind. A page is in memory as a whole.
+const LARGE_KIND_PAGE: u32 = 50;
 
 /// Opens a new store and spawns the task that fills it.
 pub(super) fn spawn_loops<K: Cached>(watch: Arc<SharedWatch<K>>) -> AbortOnDropHandle<()> {
@@ -90,11 +95,14 @@ impl<K: Cached> WatchLoop<'_, K> {
             None => Api::all_with(client, &self.watch.dyntype),
             Some(namespace) => Api::namespaced_with(client, namespace, &self.watch.dyntype),
         };
-        let config = watcher::Config {
+        let mut config = watcher::Config {
             label_selector: self.watch.selector.labels.clone(),
             field_selector: self.watch.selector.fields.clone(),
             ..watcher::Config::default()
         };
+        if LARGE_KINDS.contains(&self.watch.label.kind.as_str()) {
+            config = config.page_size(LARGE_KIND_PAGE);
+        }
         move || watcher(api.clone(), config.clone()).boxed()
     }
 
@@ -262,7 +270,8 @@ fn classify_failure(error: &watcher::Error) -> (ErrorClass, String) {
 
 #[cfg(test)]
 mod tests {
-    use k8s_openapi::api::core::v1::ConfigMap;
+    use fake_apiserver::Verb;
+    use k8s_openapi::api::core::v1::{ConfigMap, Secret};
     use kube::core::ObjectMeta;
 
     use super::*;
@@ -270,6 +279,29 @@ mod tests {
         cache::{Selector, WatchHub},
         metrics::Metrics,
     };
+
+    #[tokio::test(start_paused = true)]
+    async fn secrets_and_config_maps_are_listed_in_small_pages() {
+        let server = fake_apiserver::ApiServer::new();
+        for index in 0..120 {
+            for kind in ["ConfigMap", "Secret"] {
+                let metadata = serde_json::json!({"namespace": "default", "name": format!("large-{index}")});
+                server.create(serde_json::json!({"apiVersion": "v1", "kind": kind, "metadata": metadata}));
+            }
+        }
+        let hub = WatchHub::new(server.client(), Metrics::default());
+        let maps = hub.metadata::<ConfigMap>(&Scope::All, &Selector::default());
+        let secrets = hub.typed::<Secret>(&Scope::All, &Selector::default());
+        let _running = (maps.start(), secrets.start());
+        maps.ready().await;
+        secrets.ready().await;
+        assert_eq!((maps.store().len(), secrets.store().len()), (120, 120));
+        for (verb, resource) in [(Verb::ListMetadata, "configmaps"), (Verb::List, "secrets")] {
+            let mut calls = server.calls();
+            calls.retain(|call| call.verb == verb && call.resource == resource);
+            assert_eq!(calls.len(), 3, "{resource}");
+        }
+    }
 
     #[tokio::test(start_paused = true)]
     async fn what_a_stopped_watch_still_brings_does_not_reach_the_next_one() {

@@ -10,7 +10,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use routewright_tyk::client::{TykErrorClass, http::Wire};
+use routewright_tyk::{
+    client::{TykErrorClass, http::Wire},
+    sync::SyncSettings,
+};
 use routewright_tyk_double::{Asked, Fault, Handle};
 use serde_json::Value;
 
@@ -18,6 +21,15 @@ use crate::{
     places::{Kind, Place},
     stage::deliver,
 };
+
+/// Short waits for a story in real time, so that the actor soon reads and tries again.
+pub(crate) fn shorten_timings() -> SyncSettings {
+    SyncSettings {
+        backoff: (Duration::from_millis(50), Duration::from_millis(400)),
+        settle: vec![Duration::from_millis(20); 3],
+        ..SyncSettings::default()
+    }
+}
 
 /// Where a process dies among its calls to Tyk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -136,12 +136,12 @@ pub(crate) struct Operated {
     pub(crate) runtime: Runtime,
 }
 
-/// Runs a story against the stand-in, and against a Tyk Gateway if one is given. `settings` is the context's `spec.gateway`.
+/// Runs a story against a Tyk Gateway if one is given, and else against the stand-in. The parts `fake-api` and `real-tyk`
+/// play one each. `settings` is the context's `spec.gateway`.
 pub(crate) fn on_each_tyk(settings: &Value, story: impl Fn(&mut Operated)) {
-    for given in [None].into_iter().chain(Given::to_start().ok().map(Some)) {
-        println!("against {given:?}");
-        story(&mut Operated::begin(given.as_ref(), settings));
-    }
+    let given = Given::to_start().ok();
+    println!("against {given:?}");
+    story(&mut Operated::begin(given.as_ref(), settings));
 }
 
 impl Operated {
@@ -234,8 +234,9 @@ impl Operated {
         });
         let _inside = self.runtime.enter();
         let client = self.server.client_as(support::OPERATOR);
+        // Drift checks keep their shipped intervals, or they would repair what a story wants to see.
         let mut overrides = Overrides::default();
-        if matches!(self.tyk, Tyk::StandIn(_)) && std::env::var_os("SUITE_SHORT").is_some() {
+        if matches!(self.tyk, Tyk::StandIn(_)) {
             let pools = Pools::new(None, Limits::default()).unwrap();
             overrides.tyk = Some(support::reach_tyk(pools, shorten_timings()));
         }

@@ -26,6 +26,7 @@ use super::bench::{self, OPERATOR, id, ids, installed, paths, route, route_named
 use crate::{
     places::{Kind, ORG, Place},
     support,
+    tyks::shorten_timings,
 };
 
 /// Nothing takes so long.
@@ -75,18 +76,16 @@ fn operator(server: &ApiServer, kind: &Kind, sweep_after: Duration, settings: Se
         ..Default::default()
     });
     // Short intervals, so that the actor checks existing APIs within the time of a test.
-    let quick = SyncSettings {
+    let mut quick = SyncSettings {
         check_every: Duration::from_millis(400),
         canary: Duration::from_millis(200),
         checks_per_second: 1_000,
-        backoff: (Duration::from_millis(50), Duration::from_millis(400)),
-        settle: match kind {
-            Kind::Tyk(_) => SyncSettings::default().settle,
-            _ => vec![Duration::from_millis(20); 3],
-        },
         sweep_after,
-        ..SyncSettings::default()
+        ..shorten_timings()
     };
+    if matches!(kind, Kind::Tyk(_)) {
+        quick.settle = SyncSettings::default().settle;
+    }
     let reach = support::reach_tyk(Pools::new(None, Limits::default()).unwrap(), quick);
     support::start_before_tyk(server, Leadership::always(), &options, reach)
 }

@@ -131,7 +131,7 @@ impl Shop {
             token.rsplit_once('.').unwrap().0,
             foreign.rsplit_once('.').unwrap().1
         );
-        for (credential, wanted) in [(token.as_str(), 200), ("", 400), (&foreign, 401), (&forged, 403)] {
+        for (credential, wanted) in [(token.as_str(), 200), ("", 401), (&foreign, 401), (&forged, 401)] {
             assert_eq!(
                 self.ask_often("shop", credential, BOTH_PODS).await,
                 [wanted; BOTH_PODS]
@@ -346,7 +346,7 @@ impl Shop {
         let (outcome, counts) = tokio::join!(story, traffic);
         say(format!("{}: anonymous requests got {counts:?}", setting.prefix));
         assert!(
-            counts.keys().all(|status| [400, 401, 404, 500].contains(status)),
+            counts.keys().all(|status| [401, 404, 500].contains(status)),
             "{counts:?}"
         );
         outcome

@@ -7,11 +7,18 @@ use crate::{
     call::Memory,
     compiled_api::{Override, Program},
     headers::Lines,
+    jwt,
 };
 
 /// Builds an error of the gateway, as the document wants it to look.
 pub(crate) fn error(program: &Program, memory: &Memory, status: u16, message: &str) -> Response<Bytes> {
-    flagged_error(program, memory, status, message, "")
+    flagged_error(
+        program,
+        memory,
+        status,
+        message,
+        jwt::find_flag((status, message)),
+    )
 }
 
 /// The same for an error that has one of Tyk's flags, such as `UCF` for a refused connection.
@@ -24,7 +31,7 @@ pub(crate) fn flagged_error(
 ) -> Response<Bytes> {
     let fits = |one: &&Override| match one.flag.as_str() {
         "" => one.message.is_match(message),
-        wanted => wanted == flag,
+        wanted => wanted == flag || (!one.message.as_str().is_empty() && one.message.is_match(message)),
     };
     let found = [status.to_string(), format!("{}xx", status / 100)]
         .iter()

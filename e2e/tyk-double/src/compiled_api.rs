@@ -40,7 +40,7 @@ pub(crate) struct Token {
 pub(crate) struct Override {
     /// A status code, or a class such as `5xx`.
     pub(crate) of: String,
-    /// The class of error that the rule asks for in place of a message; empty for any.
+    /// The class of error that the rule takes whatever the message; empty for none.
     pub(crate) flag: String,
     pub(crate) message: Arc<Regex>,
     pub(crate) status: u16,

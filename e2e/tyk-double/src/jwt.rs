@@ -15,6 +15,12 @@ use crate::{
 /// How long Tyk keeps a key set without `cacheTimeout`.
 const USUAL_CACHE: Duration = Duration::from_secs(240);
 pub(crate) const NO_POLICY: Refusal = (403, "key not authorized: no matching policy found");
+const NO_TOKEN: Refusal = (400, "Authorization field missing");
+const UNVERIFIED: Refusal = (403, "Key not authorized");
+const EXPIRED: Refusal = (401, "Key not authorized: token has expired");
+const EARLY: Refusal = (401, "Key not authorized: token is not valid yet");
+const FOREIGN: Refusal = (401, "Key not authorized: invalid issuer, audience or subject");
+const UNMET_RULE: Refusal = (401, "Key not authorized: claim is missing or invalid");
 
 fn read_part(token: &str, number: usize) -> Option<Value> {
     serde_json::from_slice(&jwks::decode(token.split('.').nth(number)?)?).ok()
@@ -54,7 +60,7 @@ fn verify(shared: &Shared, api: &str, scheme: &Value, token: &str) -> Option<Val
     read_claims(token)
 }
 
-/// Follows a path of names with dots between them. A backslash keeps the next character as it is.
+/// Follows a path of names and indexes with dots between them. A backslash keeps the next character as it is.
 fn find_claim<'a>(claims: &'a Value, path: &str) -> Option<&'a Value> {
     let mut names = vec![String::new()];
     let mut characters = path.chars();
@@ -65,7 +71,10 @@ fn find_claim<'a>(claims: &'a Value, path: &str) -> Option<&'a Value> {
             other => names.last_mut()?.push(other),
         }
     }
-    names.iter().try_fold(claims, |at, name| at.get(name))
+    names.iter().try_fold(claims, |at, name| match at {
+        Value::Array(items) => items.get(name.parse::<usize>().ok()?),
+        _ => at.get(name),
+    })
 }
 
 /// Judges one entry of `customClaimValidation`.
@@ -97,25 +106,53 @@ pub(crate) fn authenticate(
     token: &str,
 ) -> Result<Value, Refusal> {
     if token.is_empty() {
-        return Err((400, "Authorization field missing"));
+        return Err(NO_TOKEN);
     }
-    let claims = verify(shared, api, scheme, token).ok_or((403, "Key not authorized"))?;
-    let end = claims.get("exp").and_then(Value::as_i64);
-    if end.is_some_and(|end| end < Timestamp::now().as_second()) {
-        return Err((401, "Key not authorized: token has expired"));
-    }
-    let rules = scheme.get("customClaimValidation").and_then(Value::as_object);
+    let claims = verify(shared, api, scheme, token).ok_or(UNVERIFIED)?;
+    check_times(scheme, &claims)?;
     let is_valid = is_allowed(scheme, "/allowedIssuers", claims.get("iss"))
         && is_allowed(scheme, "/allowedAudiences", claims.get("aud"))
-        && is_allowed(scheme, "/allowedSubjects", claims.get("sub"))
-        && rules
-            .into_iter()
-            .flatten()
-            .all(|(path, rule)| meets_rule(find_claim(&claims, path), rule));
-    if is_valid {
-        Ok(claims)
-    } else {
-        Err((401, "Key not authorized: a claim is missing or invalid"))
+        && is_allowed(scheme, "/allowedSubjects", claims.get("sub"));
+    if !is_valid {
+        return Err(FOREIGN);
+    }
+    let rules = scheme.get("customClaimValidation").and_then(Value::as_object);
+    let mut rules = rules.into_iter().flatten();
+    if !rules.all(|(path, rule)| meets_rule(find_claim(&claims, path), rule)) {
+        return Err(UNMET_RULE);
+    }
+    Ok(claims)
+}
+
+fn check_times(scheme: &Value, claims: &Value) -> Result<(), Refusal> {
+    let now = Timestamp::now().as_second();
+    if claims
+        .get("exp")
+        .and_then(Value::as_i64)
+        .is_some_and(|end| end < now)
+    {
+        return Err(EXPIRED);
+    }
+    for (claim, field) in [
+        ("iat", "issuedAtValidationSkew"),
+        ("nbf", "notBeforeValidationSkew"),
+    ] {
+        let skew = scheme.get(field).and_then(Value::as_i64).unwrap_or_default();
+        if claims.get(claim).and_then(Value::as_i64) > Some(now.saturating_add(skew)) {
+            return Err(EARLY);
+        }
+    }
+    Ok(())
+}
+
+/// Returns Tyk's flag for the refusal of a token; empty for another refusal.
+pub(crate) fn find_flag(refusal: (u16, &str)) -> &'static str {
+    match refusal {
+        NO_TOKEN => "AMF",
+        UNVERIFIED => "TKI",
+        EXPIRED => "TKE",
+        EARLY | FOREIGN | UNMET_RULE => "TCV",
+        _ => "",
     }
 }
 

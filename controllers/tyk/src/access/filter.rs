@@ -10,7 +10,7 @@ use serde_json::{Map, Value, json};
 
 use super::{
     admission::FILTER_POLICY,
-    policy::{COUNTER_NAME, POLICY, POLICY_ID, build_right},
+    policy::{AFTER_EXPIRY, COUNTER_NAME, POLICY, POLICY_ID, build_right},
     schemes::find_mut,
     session::CLIENT,
 };
@@ -31,6 +31,8 @@ const SCHEME: &str = "filter";
 pub(super) const CHECKS: &str = "x-routewright-filter";
 /// Leaves a quarter of a minute for a new signing key to be fetched.
 const JWKS_CACHE_SECONDS: i32 = 45;
+/// How far the provider's clock may lead. A token still ends at its `exp`.
+const CLOCK_SKEW_SECONDS: u8 = 60;
 
 /// Returns Tyk's id of the policy that a route has for a filter.
 fn identify_policy(route: &Key, filter: &str) -> String {
@@ -103,6 +105,8 @@ fn describe_jwt(jwt: &JwtAuthentication, policy: &str) -> FilterScheme {
         "allowedIssuers": [jwt.issuer],
         "allowedAudiences": jwt.audiences,
         "identityBaseField": "sub",
+        "issuedAtValidationSkew": CLOCK_SKEW_SECONDS,
+        "notBeforeValidationSkew": CLOCK_SKEW_SECONDS,
         // Otherwise Tyk looks up the claim `azp` among its own OAuth clients for every request.
         "idpClientIdMappingDisabled": true,
     });
@@ -309,6 +313,7 @@ fn build_policy(filter: &AuthenticationFilter, plan: &ApiPlan, rights: Map<Strin
         "quota_max": -1,
         "quota_renewal_rate": -1,
         "last_updated": revision.to_string(),
+        AFTER_EXPIRY: "delete",
         // A subject has one session for all tenants, which may still hold another policy's name for its counter.
         "meta_data": {COUNTER_NAME: ""},
     }});

@@ -34,6 +34,10 @@ pub(crate) const RESERVED: &str = "routewright-";
 const NO_API: &str = "routewright-no-api";
 /// The metadata by which Tyk names the counters of a client.
 pub(super) const COUNTER_NAME: &str = "rate_limit_pattern";
+/// Tells Tyk what becomes of a subject's session when its last token ends. The counters of limits have their own lifetimes.
+pub(super) const AFTER_EXPIRY: &str = "post_expiry_action";
+/// The least time for which a session with a policy's metadata outlasts its last token: 30 days.
+const METADATA_SECONDS: i64 = 30 * 24 * 3600;
 const MAX_ROUTES: usize = 256;
 /// The most bytes of tags and metadata, which Tyk copies into every session.
 const MAX_LABEL_BYTES: usize = 4096;
@@ -406,6 +410,24 @@ pub fn grant(policy: &SecurityPolicy, routes: &[(Key, NamedRoute)], apis: &[Rout
 }
 
 impl Granted {
+    /// Replaces the faults of the entries for a route whose APIs are in a Tyk that nothing leads to.
+    pub(crate) fn report_unreached(&mut self, routes: &[(Key, NamedRoute)], route: &Key, context: &Key) {
+        // Each entry that opens nothing has one fault, in the order of the entries.
+        let failed = routes
+            .iter()
+            .enumerate()
+            .filter(|(_, (named, _))| !self.routes.contains(named));
+        for ((index, (named, _)), fault) in failed.zip(&mut self.faults) {
+            if named == route {
+                let message = format!(
+                    "spec.access_rights_array[{index}]: OperatorContext {context} gives no connection to the Tyk of {}, so that Tyk keeps the policy as it was; restore that context",
+                    route.route_title()
+                );
+                *fault = AccessFault::new("TykFailed", message);
+            }
+        }
+    }
+
     /// Gives the policy to a Tyk, even if it opens no API there.
     pub fn include_tyk(&mut self, connection: &Arc<Connection>) {
         if !self
@@ -514,7 +536,7 @@ pub fn build_document(policy: &SecurityPolicy, id: &str, grant: &Grant) -> OasAp
     let retries = spec
         .throttle_retry_limit
         .filter(|_| !is_throttling_futile(policy, &grant.connection));
-    let document = json!({POLICY: {
+    let mut document = json!({POLICY: {
         "id": id,
         "name": spec.name.clone().unwrap_or_else(|| Key::of(policy).to_string()),
         "org_id": grant.connection.org,
@@ -533,8 +555,28 @@ pub fn build_document(policy: &SecurityPolicy, id: &str, grant: &Grant) -> OasAp
         "tags": spec.tags.clone().unwrap_or_default(),
         "meta_data": metadata,
     }});
+    if is_jwt && let Some(Value::Object(fields)) = document.get_mut(POLICY) {
+        limit_sessions(fields, policy);
+    }
     let id = format!("{POLICY_ID}{id}");
     OasApi { id, document }
+}
+
+/// Makes Redis drop the sessions of a policy for tokens. The request that creates a session lacks the policy's metadata, which
+/// may name a counter, so such a session stays longer than the periods of the limits.
+fn limit_sessions(fields: &mut Map<String, Value>, policy: &SecurityPolicy) {
+    if policy.spec.meta_data.iter().flatten().next().is_none() {
+        fields.insert(AFTER_EXPIRY.to_owned(), "delete".into());
+        return;
+    }
+    let limits = ClientLimits::of(policy);
+    // Tyk turns the seconds into nanoseconds, which a longer time could overflow.
+    let seconds = limits
+        .per
+        .max(limits.quota_renewal_rate)
+        .clamp(METADATA_SECONDS, i32::MAX.into());
+    fields.insert(AFTER_EXPIRY.to_owned(), "retain".into());
+    fields.insert("post_expiry_grace_period".to_owned(), seconds.into());
 }
 
 /// Builds the entry of `access_rights` that opens an API.

@@ -232,6 +232,12 @@ pub const TYK_SETTINGS: &[TykSetting] = &[
         "TYK_GW_LOCALSESSIONCACHE_DISABLECACHESESSIONSTATE",
         "on Tyk 5.14, one request brings back a deleted key that has a quota",
     ),
+    // This selects a client that closes idle connections. It uses a proxy only if the environment names one.
+    switch(
+        "external_services.oauth.proxy.enabled",
+        "TYK_GW_EXTERNALSERVICES_OAUTH_PROXY_ENABLED",
+        "each fetch of the keys for JWTs leaves a connection open",
+    ),
     switch(
         "policies.policy_path",
         "TYK_GW_POLICIES_POLICYPATH",

@@ -27,7 +27,7 @@ pub(crate) fn name_data_key(label: &str) -> String {
 
 /// The errors of Tyk that a document may turn into another status. Tyk's metrics count the original code, so the answer
 /// repeats its status in [`STATUS_HEADER`].
-pub(crate) const REPLACED_CODES: [u16; 2] = [403, 500];
+pub(crate) const REPLACED_CODES: [u16; 4] = [403, 500, 400, 401];
 /// The response header with the status of a replaced error.
 pub(crate) const STATUS_HEADER: &str = "X-Routewright-Status";
 

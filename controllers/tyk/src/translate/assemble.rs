@@ -7,7 +7,7 @@ use super::{
         EVERY_PATH, EVERY_PATH_TEMPLATE, EXTENSION, OasApi, REQUEST_HEADERS, RESPONSE_HEADERS, Refusal,
         certificate_id, identity, object,
     },
-    base,
+    base, challenge,
     middleware::{self, Middleware, override_forbidden, override_unreachable, transform},
     observe, role, upstream,
 };
@@ -56,6 +56,7 @@ pub fn translate(plan: &ApiPlan) -> Result<OasApi, Refusal> {
             role::apply_role(root, plan, ranked, &id)?;
             remove_idle_operations(root);
         }
+        challenge::apply_challenges(object(root, EXTENSION)?, plan)?;
         observe::apply_observation(object(root, EXTENSION)?, plan)?;
     }
     Ok(OasApi { id, document })

@@ -20,6 +20,13 @@ const NO_BODY: &str = "{{if false}}{{.Message}}{{end}}";
 /// The answers of a definition's middleware, each with the status that gRPC assigns to it.
 const REFUSALS: [(u16, &str); 3] = [(401, "16"), (403, "7"), (429, UNAVAILABLE)];
 
+/// Builds the response of an `errorOverrides` rule for one of [`REFUSALS`].
+pub(super) fn build_refusal(code: u16) -> Value {
+    let found = REFUSALS.into_iter().find(|(known, _)| *known == code);
+    let status = found.map_or(UNAVAILABLE, |(_, status)| status);
+    json!({"statusCode": code, "body": NO_BODY, "headers": {STATUS: status}})
+}
+
 pub(super) fn apply_calls(
     extension: &mut JsonMap,
     plan: &ApiPlan,
@@ -33,14 +40,17 @@ pub(super) fn apply_calls(
         "response": {"statusCode": 503, "body": NO_BODY, "headers": {STATUS: UNAVAILABLE, "grpc-message": "no backend answers"}},
     });
     override_error(extension, "500", unavailable)?;
-    for (code, status) in REFUSALS {
+    for (code, _) in REFUSALS {
         let path = format!("/value/{code}/0");
         let has_own = extension
             .get("errorOverrides")
             .is_some_and(|all| all.pointer(&path).is_some());
         if plan.base.is_some() && !has_own {
-            let response = json!({"statusCode": code, "body": NO_BODY, "headers": {STATUS: status}});
-            override_error(extension, &code.to_string(), json!({ "response": response }))?;
+            override_error(
+                extension,
+                &code.to_string(),
+                json!({"response": build_refusal(code)}),
+            )?;
         }
     }
     // Tyk would fill in `$tyk_meta` in the client's text, and a definition's keys have such data.

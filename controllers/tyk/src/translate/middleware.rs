@@ -237,7 +237,7 @@ pub(super) fn override_unreachable(extension: &mut Map<String, Value>) -> Result
 }
 
 /// Enables `errorOverrides`, and returns its rules for a status code.
-fn find_overrides<'a>(
+pub(super) fn find_overrides<'a>(
     extension: &'a mut Map<String, Value>,
     code: &str,
 ) -> Result<&'a mut Vec<Value>, Refusal> {

@@ -11,6 +11,7 @@ use super::{
     attached::{create_key_for, with_key},
     grpc_peers::{Caller, start_server},
     pki::Authority,
+    protection::{Issuer, build_filter, name_filter},
     site::{Cluster, Site, context, edge, on_a_real_gateway, on_each_gateway, route, service, spec, yaml},
 };
 use crate::tyk_gateway::allowed_port;
@@ -279,6 +280,25 @@ fn an_attached_definition_guards_the_grpc_route_and_not_its_namesake() {
         let key = create_key_for(site, "grpc:red/shop").leak();
         caller.headers = vec![("authorization", key), ("content-type", "application/grpc+proto")];
         assert_streams(caller, "one");
+    });
+}
+
+#[test]
+fn a_jwt_filter_refuses_a_call_with_the_status_of_grpc() {
+    let issuer = Issuer::new();
+    with_unary_servers(|site, caller, _| {
+        let mut route = grpc_route("red/shop", 1, "rpc.test", "[{backendRefs: [{name: one}]}]");
+        route["spec"]["rules"][0]["filters"] = name_filter("login");
+        let spec = issuer.build_spec("{requiredClaims: [{name: email}]}");
+        site.apply([build_filter("red/login", spec), route]);
+        assert_eq!(caller.call("/shop.Orders/Get"), "Unauthenticated");
+        for (token, wanted) in [
+            ("nonsense".to_owned(), "Unauthenticated"),
+            (issuer.sign("{}"), "PermissionDenied"),
+        ] {
+            caller.headers = vec![("authorization", token.leak())];
+            assert_eq!(caller.call("/shop.Orders/Get"), wanted);
+        }
     });
 }
 

@@ -5,6 +5,7 @@
 mod access;
 mod attached;
 mod backend_tls;
+mod bearer_answers;
 mod client_certificates;
 mod connection_age;
 mod differential;
@@ -42,6 +43,7 @@ mod shared_scripts;
 mod sharing;
 mod shipped_settings;
 pub(crate) mod site;
+mod subjects;
 mod succession;
 
 use crate::wire;

@@ -20,7 +20,7 @@ use super::{
 };
 
 /// Starts a server on loopback, and returns its authority. `answer` gets the request's head in lower case.
-fn start_server(answer: impl Fn(&[String], &mut BufReader<TcpStream>) + Send + 'static) -> String {
+pub(super) fn start_server(answer: impl Fn(&[String], &mut BufReader<TcpStream>) + Send + 'static) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let authority = listener.local_addr().unwrap().to_string();
     std::thread::spawn(move || {
@@ -52,12 +52,16 @@ pub(crate) fn sign_token(key: &KeyPair, claims: &Value) -> String {
     format!("Bearer {signed}.{signature}")
 }
 
-/// Serves the public key as a key set, and returns the URL.
-pub(crate) fn publish_key(key: &KeyPair) -> String {
+pub(super) fn build_key_set(key: &KeyPair) -> Value {
     // The DER of a 2048-bit key has 9 bytes before the modulus, and ends with the exponent 65537.
     let modulus = encode_base64url(&key.public_key_raw()[9..9 + 256]);
     let key = json!({"kty": "RSA", "use": "sig", "alg": "RS256", "kid": "one", "n": modulus, "e": "AQAB"});
-    let keys = json!({"keys": [key]});
+    json!({"keys": [key]})
+}
+
+/// Serves the public key as a key set, and returns the URL.
+pub(crate) fn publish_key(key: &KeyPair) -> String {
+    let keys = build_key_set(key);
     let authority = start_server(move |_, stream| {
         let _ = write!(
             stream.get_mut(),

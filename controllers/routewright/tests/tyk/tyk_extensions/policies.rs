@@ -320,7 +320,7 @@ fn a_policy_opens_the_keys_of_a_route_and_leaves_the_tokens_of_its_filter_alone(
         let key = site.add_generated("ada");
         assert_eq!(
             ["both.test/a", "both.test/0"].map(|url| ask(site.http, url, &key)),
-            [200, 403]
+            [200, 401]
         );
         site.server.edit(
             "HTTPRoute",

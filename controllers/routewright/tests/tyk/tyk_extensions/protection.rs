@@ -47,8 +47,8 @@ pub(super) fn build_config_map(key: &str, document: &Value) -> Value {
 
 /// An issuer whose keys Tyk can fetch.
 pub(super) struct Issuer {
-    key: KeyPair,
-    url: String,
+    pub(super) key: KeyPair,
+    pub(super) url: String,
 }
 
 impl Issuer {
@@ -213,7 +213,7 @@ fn the_filter_of_the_manual_protects_one_rule_and_closes_it_while_it_is_missing_
         );
         assert_eq!(
             ["/api", "/health"].map(|path| site.get_path(path, &[]).status),
-            [400, 200]
+            [401, 200]
         );
         site.server.edit(
             "AuthenticationFilter",
@@ -311,10 +311,10 @@ fn scopes_and_claims_admit_only_whole_values_and_a_missing_claim_cannot_be_forge
         ("{scope: unread}", 403),
         ("{scope: null}", 403),
         ("{scope: null, sub: new}", 403),
-        ("{email: null}", 401),
-        ("{verified: false}", 401),
-        ("{realm: {roles: [no-admin]}}", 401),
-        ("{realm: {roles: no-admin}}", 401),
+        ("{email: null}", 403),
+        ("{verified: false}", 403),
+        ("{realm: {roles: [no-admin]}}", 403),
+        ("{realm: {roles: no-admin}}", 403),
         ("{}", 200),
     ] {
         assert_eq!(ask(change).status, status, "{change}");

@@ -103,7 +103,7 @@ fn a_filter_that_changes_while_its_route_is_only_kept_closes_the_rule_unless_it_
             site.await_condition("shop", DEMANDS, "PathsClosed");
             hold(false);
             await_text("200", || site.ask_with(&admin).to_string());
-            assert_eq!(site.ask_with(&guest), 401);
+            assert_eq!(site.ask_with(&guest), 403);
         });
     }
 }

@@ -1,9 +1,6 @@
 //! In any order of deletion, the operator removes its APIs from Tyk, and nothing stays Terminating.
 
-use routewright_e2e::base::wait;
 use routewright_e2e::scenario;
-use routewright_e2e::scenario::stage::SOON;
-use serde_json::json;
 
 use crate::tyk::world::{GATEWAY, World, route};
 
@@ -44,33 +41,24 @@ async fn a_route_goes_after_its_class_and_gateway() {
 
 #[tokio::test]
 #[ignore = "needs a cluster"]
-async fn a_route_waits_for_the_connection_that_its_apis_were_made_through() {
+async fn a_route_goes_by_the_last_connection_while_the_credential_is_missing() {
     scenario(
-        "a_route_waits_for_the_connection_that_its_apis_were_made_through",
+        "a_route_goes_by_the_last_connection_while_the_credential_is_missing",
         async |s| {
             let world = World::new(&s).await?;
             world.echo("echo").await?;
-            world.stage.apply(route("site", "site.removal.test", "/", "echo")).await?;
+            world
+                .stage
+                .apply(route("site", "site.removal.test", "/", "echo"))
+                .await?;
             world.accepted("site", "True", "Accepted").await?;
             world.documents(1).await?;
-            let secret = world.stage.there("Secret", "tyk").await?;
             // When the Secret with the credential goes first, and then the route
             world.stage.delete("Secret", "tyk").await?;
             world.accepted("site", "False", "EnvironmentUnresolved").await?;
             world.documents(1).await?;
             world.stage.delete("HTTPRoute", "site").await?;
-            // Then it stays, and an event says why
-            wait::eventually("the event CleanupBlocked", SOON, || async {
-                let args = ["-n", s.ns(), "get", "events", "-o", "jsonpath={.items[*].reason}"];
-                let reasons = s.cluster.kubectl(args).map_err(|e| e.to_string())?;
-                if reasons.contains("CleanupBlocked") { Ok(()) } else { Err(reasons) }
-            })
-            .await?;
-            world.stage.there("HTTPRoute", "site").await?;
-            world.documents(1).await?;
-            // When the Secret is back, then the API goes, and the route
-            let back = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "tyk"}, "data": secret["data"]});
-            world.stage.apply(back).await?;
+            // Then the API goes, and the route
             world.stage.gone("HTTPRoute", "site").await?;
             world.documents(0).await
         },

@@ -9,6 +9,7 @@
 //! | `report`, `handshakes`, `last_served`, `replicas`, `start` | build the reports, and add what the model cannot know |
 //! | `status_gauges`, `certificate_gauge` | turn statuses and certificates into metrics |
 //! | `tyk_access`, `route_queues`, `handover` | connect the controllers to `sync`, to their queues and to the next leader |
+//! | `tyk_finder` | finds the Tyk that an annotation names |
 
 pub mod access;
 mod authentication_filter;
@@ -34,6 +35,7 @@ mod shared_apis;
 mod start;
 pub mod status_gauges;
 mod tyk_access;
+mod tyk_finder;
 mod wiring;
 
 pub use tyk_access::{NewReach, Reach, build_leader_reach, build_reach, connect_by_http};

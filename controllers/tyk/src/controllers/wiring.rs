@@ -30,6 +30,7 @@ use super::{
     route_queues::RouteQueues,
     status_gauges::StatusGauges,
     tyk_access::{NewReach, Reach},
+    tyk_finder::TykFinder,
 };
 use crate::{
     Settings,
@@ -375,7 +376,10 @@ impl Wiring<'_> {
     ) -> Operator {
         let queues = self.routes.clone();
         let caches = self.caches.clone();
-        let operator = operator.task(record_lost(Arc::clone(&places.sync), Arc::clone(&places.record)));
+        let operator = operator.task(record_lost(
+            Arc::clone(&places.sync),
+            Arc::clone(&places.finder.record),
+        ));
         let builder = self.describe_routes(operator, &self.caches.routes);
         self.watch_contexts(builder, &effects)
             .waits_for(move || begin_term(places.clone(), queues.clone(), caches.clone()))
@@ -432,8 +436,12 @@ impl Wiring<'_> {
         let places = AccessPlaces {
             index: self.index.clone(),
             sync: sync.clone(),
-            contexts: contexts.clone(),
-            record: record.clone(),
+            finder: Arc::new(TykFinder::new(
+                self.index.clone(),
+                sync.clone(),
+                contexts.clone(),
+                record.clone(),
+            )),
             controller: name.clone(),
         };
         let effects = RouteEffects::new(sync.clone(), contexts, record, self.index.clone(), events, name);
@@ -508,8 +516,9 @@ fn enqueue<'a, K: reconcile_kit::Object>(queue: &WorkQueue<K>, keys: impl IntoIt
 /// Runs before each start of the route controller. A Tyk that no route leads to can still hold the APIs of a deleted route.
 async fn begin_term(places: AccessPlaces, queues: RouteQueues, caches: Caches) {
     let AccessPlaces {
-        index, sync, record, ..
+        index, sync, finder, ..
     } = places;
+    let record = Arc::clone(&finder.record);
     sync.begin_term();
     index.forget_confirmed();
     // Their controllers may have started first, and the new term knows nothing of those jobs.

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{
+    access::{ask, build_policy},
     holds::{Traffic, name_class_context, name_context, visit},
     operated::{Operated, await_text, on_each_tyk},
     site::yaml,
@@ -141,5 +142,70 @@ fn a_key_is_revoked_while_the_context_names_a_missing_secret() {
         await_text_in(site, "old", "EnvironmentUnresolved");
         site.server.delete("TykSession", "shop", "ada");
         await_text("403", ask);
+    });
+}
+
+/// Serves a route with a key, and deletes the context of its class. Returns the key.
+fn lose_context(site: &mut Operated, restarts: bool) -> String {
+    let key = site.open_shop();
+    assert_eq!(ask(site.http, "keys.test/a", &key), 200);
+    if restarts {
+        site.stop();
+    }
+    site.server.delete("OperatorContext", "tyk", "main");
+    if restarts {
+        site.start();
+    }
+    await_text_in(site, "keys", r#""False""#);
+    key
+}
+
+#[test]
+fn policies_keys_and_a_deleted_route_reach_tyk_while_the_context_is_missing() {
+    on_each_tyk(&json!({}), |site| {
+        let key = lose_context(site, false);
+        let await_status =
+            |wanted: &str| await_text(wanted, || ask(site.http, "keys.test/a", &key).to_string());
+        for (state, status) in [("deny", "403"), ("active", "200")] {
+            site.server.edit(
+                "SecurityPolicy",
+                "shop",
+                "gold",
+                json!({"spec": {"state": state}}),
+            );
+            await_status(status);
+        }
+        // The key moves to a new policy with a quota of one request.
+        let mut policy = build_policy("shop/trial", &["keys"]);
+        policy["spec"]["quota_max"] = json!(1);
+        site.server.create(policy);
+        site.server.edit(
+            "TykSession",
+            "shop",
+            "ada",
+            yaml("{spec: {policies: [{name: trial}]}}"),
+        );
+        await_status("403");
+        site.server.delete("HTTPRoute", "shop", "keys");
+        site.await_gone("HTTPRoute", "keys");
+        await_status("404");
+    });
+}
+
+#[test]
+fn a_policy_says_that_a_new_process_cannot_reach_its_tyk_and_follows_the_repair() {
+    on_each_tyk(&json!({}), |site| {
+        let mut context = site.server.get("OperatorContext", "tyk", "main").unwrap();
+        context["metadata"] = json!({"namespace": "tyk", "name": "main"});
+        let key = lose_context(site, true);
+        site.edit_policy("gold", json!({"state": "deny"}), "");
+        let read = || json!(site.server.get("SecurityPolicy", "shop", "gold").unwrap()["status"]).to_string();
+        await_text("true", || {
+            read().contains("that Tyk keeps the policy as it was").to_string()
+        });
+        assert!(!read().contains("has no API"), "{}", read());
+        assert_eq!(ask(site.http, "keys.test/a", &key), 200);
+        site.server.create(context);
+        await_text("403", || ask(site.http, "keys.test/a", &key).to_string());
     });
 }

@@ -183,13 +183,13 @@ async fn what_exists_in_other_namespaces_is_not_told() {
         .map(|line| line.replace("second", "x").replace("absent", "x"))
         .collect();
     assert_eq!((blocked.len(), said.len()), (2, 1), "{blocked:#?}");
-    // and when a class names the one, what is remembered there is asked for
+    // and when a class leads to that Tyk, what both remember there is asked for
     bench.server.create(class("two", "second"));
     // (where a context leads is known for two seconds; the operator forgets it when a class changes)
     tokio::time::sleep(Duration::from_secs(3)).await;
     bench.settle().await;
     let there = |name| bench.server.get("HTTPRoute", "shop", name).is_some();
-    assert_eq!((there("second"), there("absent")), (false, true));
+    assert_eq!((there("second"), there("absent")), (false, false));
 }
 
 #[tokio::test(start_paused = true)]
@@ -221,10 +221,14 @@ async fn a_context_that_no_class_names_any_more_is_followed_to_where_it_led_and_
         bench.server.edit("OperatorContext", "tyk", "main", change);
     };
     // and the old context leads somewhere else since
+    bench.stop().await;
     point(&bench, "http://evil.attacker.svc:8080");
     let class = json!({"spec": {"parametersRef": {"name": "second"}}});
     bench.server.edit("GatewayClass", "", "tyk", class);
-    bench.settle().await;
+    // A new process publishes events only with a new status.
+    bench.server.edit("HTTPRoute", "shop", "r", paths(&["/a", "/b"]));
+    bench.start();
+    bench.retry().await;
     let blocked = bench.event("CleanupBlocked");
     assert_eq!(blocked.len(), 1, "{:?}", bench.events());
     assert!(!blocked[0].contains("evil"), "{blocked:?}");
@@ -232,7 +236,10 @@ async fn a_context_that_no_class_names_any_more_is_followed_to_where_it_led_and_
     // when it leads back, then what is left there goes, though no class names it
     point(&bench, URL);
     bench.retry().await;
-    assert_eq!((bench.tyk.ids(URL), bench.tyk.ids(OTHER)), (vec![], ids(&["/a"])));
+    assert_eq!(
+        (bench.tyk.ids(URL), bench.tyk.ids(OTHER)),
+        (vec![], ids(&["/a", "/b"]))
+    );
 }
 
 #[tokio::test(start_paused = true)]

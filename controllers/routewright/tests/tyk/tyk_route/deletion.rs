@@ -15,6 +15,7 @@ everywhere!(
     deleting_a_route_deletes_its_apis_and_then_removes_the_finalizer,
     if_tyk_is_unreachable_the_finalizer_stays_it_is_an_event_and_it_is_tried_again,
     whatever_goes_before_the_route_it_goes_too,
+    a_route_goes_by_the_last_connection_when_its_context_is_gone_or_leads_elsewhere,
     without_a_way_to_tyk_the_cleanup_is_blocked_until_there_is_one,
     no_finalizer_sticks_once_tyk_answers_not_found,
     a_finalizer_without_a_memory_holds_nothing_back,
@@ -80,6 +81,26 @@ async fn whatever_goes_before_the_route_it_goes_too(place: Kind) {
     }
 }
 
+async fn a_route_goes_by_the_last_connection_when_its_context_is_gone_or_leads_elsewhere(place: Kind) {
+    for gone in [
+        Some(("OperatorContext", "main")),
+        Some(("Secret", "credential")),
+        None,
+    ] {
+        let mut bench = Bench::at_with(&place, [route(&["/a", "/b"])]).await;
+        if let Some((kind, name)) = gone {
+            bench.server.delete(kind, "tyk", name);
+        } else {
+            let moved = json!({"spec": {"env": {"url": OTHER}}});
+            bench.server.edit("OperatorContext", "tyk", "main", moved);
+        }
+        bench.settle().await;
+        assert_eq!(bench.tyk.ids(URL), ids(&["/a", "/b"]), "{gone:?}");
+        deleted(&mut bench).await;
+        assert_eq!((bench.route(), bench.tyk.ids(URL)), (None, vec![]), "{gone:?}");
+    }
+}
+
 async fn without_a_way_to_tyk_the_cleanup_is_blocked_until_there_is_one(place: Kind) {
     for (kind, name) in [("OperatorContext", "main"), ("Secret", "credential")] {
         for first in [true, false] {
@@ -88,13 +109,16 @@ async fn without_a_way_to_tyk_the_cleanup_is_blocked_until_there_is_one(place: K
                 "Secret" => secret(name),
                 _ => bench.context(name, URL),
             };
+            // given a process that has never had the connection
+            bench.stop().await;
+            bench.server.delete(kind, "tyk", name);
             if first {
-                bench.server.delete(kind, "tyk", name);
+                bench.start();
                 bench.settle().await;
                 bench.server.delete("HTTPRoute", "shop", "r");
             } else {
                 bench.server.delete("HTTPRoute", "shop", "r");
-                bench.server.delete(kind, "tyk", name);
+                bench.start();
             }
             bench.settle().await;
             // then the finalizer stays, and one event names context and count

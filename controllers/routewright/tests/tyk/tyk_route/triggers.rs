@@ -129,10 +129,12 @@ async fn a_way_to_tyk_that_comes_back_wakes_whoever_waits_for_it() {
         ("Secret", "credential", secret("credential")),
     ] {
         let mut bench = Bench::with([route(&["/a"])]).await;
+        bench.stop().await;
         bench.server.delete("HTTPRoute", "shop", "r");
         bench.server.delete(kind, "tyk", name);
         bench.server.delete("Gateway", "infra", "edge");
         bench.server.delete("GatewayClass", "", "tyk");
+        bench.start();
         // long enough for the retries to be minutes apart
         bench.pass(Duration::from_secs(1_500)).await;
         assert!(bench.server.get("HTTPRoute", "shop", "r").is_some(), "{kind}");
@@ -148,8 +150,10 @@ async fn a_way_to_tyk_that_comes_back_wakes_whoever_waits_for_it() {
 #[tokio::test(start_paused = true)]
 async fn secrets_that_a_blocked_route_does_not_wait_for_wake_nobody() {
     let mut bench = Bench::with([route(&["/a"])]).await;
+    bench.stop().await;
     bench.server.delete("OperatorContext", "tyk", "main");
     bench.server.delete("HTTPRoute", "shop", "r");
+    bench.start();
     bench.pass(Duration::from_secs(1_500)).await;
     assert_eq!(bench.event("CleanupBlocked").len(), 1);
     // when Secrets come and change that have nothing to do with it

@@ -114,7 +114,8 @@ impl KeyLedger {
 /// Reads one key of each Tyk from time to time. If that one is missing, all keys of that Tyk are reconciled.
 pub(super) async fn watch_losses(ledger: KeyLedger, places: AccessPlaces, queue: WorkQueue<TykSession>) {
     let is_missing = async |place: &TykPlace, hash: &str| {
-        let client = places.sync.find_client(&places.find_led(place)?).await.ok()?;
+        let connection = places.find_connection(place).await.ok()??;
+        let client = places.sync.find_client(&connection).await.ok()?;
         Some(client.keys()?.find_hash(hash).await.ok()?.is_none())
     };
     loop {

@@ -16,10 +16,9 @@ use crate::{
     },
     annotation::TykPlace,
     client::{TykError, TykErrorClass},
-    contexts::{Record, follow_context},
-    controllers::report::report_failure,
+    controllers::{report::report_failure, tyk_finder::TykFinder},
     index::Index,
-    sync::{Contexts, Fleets},
+    sync::Fleets,
     verdict::Connection,
 };
 
@@ -30,8 +29,7 @@ pub(super) const TRANSACTION: &str = "latestTransaction";
 pub(in crate::controllers) struct AccessPlaces {
     pub index: Index,
     pub sync: Arc<Fleets>,
-    pub contexts: Arc<dyn Contexts>,
-    pub record: Arc<dyn Record>,
+    pub finder: Arc<TykFinder>,
     /// The controllerName of this installation.
     pub controller: String,
 }
@@ -42,35 +40,25 @@ impl AccessPlaces {
         self.index.cluster().ok_or_else(unknown)
     }
 
-    /// Returns the connection with which a class leads to a Tyk now.
-    pub(super) fn find_led(&self, place: &TykPlace) -> Option<Arc<Connection>> {
-        let connections = self.index.connections().into_iter();
-        let led = connections.filter(|connection| connection.digest() == place.tyk);
-        led.min_by_key(|connection| connection.context != place.context)
+    /// Returns a connection to the Tyk of a place; `None` if that Tyk has ended, or is recorded under a new URL now.
+    pub(super) async fn find_connection(
+        &self,
+        place: &TykPlace,
+    ) -> Result<Option<Arc<Connection>>, TykError> {
+        let found = self.finder.find_tyk(place).await?.into_connection();
+        Ok(found.filter(|connection| connection.digest() == place.tyk))
     }
 
-    /// Returns a connection to a Tyk that may hold something to remove; `None` if that Tyk has ended with its Gateway.
+    /// The same for a Tyk that may hold something to remove.
     pub(super) async fn resolve(&self, place: &TykPlace) -> Result<Option<Arc<Connection>>, AccessFault> {
-        let context = &place.context;
-        if let Some(connection) = self.find_led(place) {
-            return Ok(Some(connection));
-        }
-        if self.index.is_plane_gone(context, &place.tyk) {
-            return Ok(None);
-        }
-        let is_named = self.index.is_context_in_use(context);
-        let why = match follow_context(&*self.contexts, &*self.record, is_named, context).await {
-            Ok(found) if found.digest() == place.tyk => return Ok(Some(found)),
-            // The same Tyk under a new URL: what stands there is known by that name now.
-            Ok(found) if self.sync.is_same_tyk(&found, &place.tyk) => return Ok(None),
-            Ok(_) => "it leads to another Tyk now".to_owned(),
-            Err(error) => error.describe_for_tenant(context).message,
-        };
-        let annotation = name_marker(&self.controller);
-        let message = format!(
-            "nothing can be removed from the Tyk of OperatorContext {context}: {why}. Restore that context, or take {place} out of the annotation {annotation}"
-        );
-        Err(AccessFault::new("CleanupBlocked", message))
+        self.find_connection(place).await.map_err(|error| {
+            let (context, why) = (&place.context, error.message);
+            let annotation = name_marker(&self.controller);
+            let message = format!(
+                "nothing can be removed from the Tyk of OperatorContext {context}: {why}. Restore that context, or take {place} out of the annotation {annotation}"
+            );
+            AccessFault::new("CleanupBlocked", message)
+        })
     }
 }
 

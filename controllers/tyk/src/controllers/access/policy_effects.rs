@@ -1,6 +1,10 @@
 //! Hands the documents of a SecurityPolicy to sync, removes those that it no longer wants, and posts the result.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use futures::future::join_all;
 use jiff::Timestamp;
@@ -50,6 +54,8 @@ struct Survey {
     apis: Vec<RouteApi>,
     /// The Tyks in which a route has APIs that cannot be read now. The policy stays there as it is.
     unread: BTreeSet<String>,
+    /// The routes that have APIs only in a Tyk that nothing leads to, each with its context.
+    unreached: BTreeMap<Key, Key>,
     faults: Vec<AccessFault>,
 }
 
@@ -104,13 +110,16 @@ impl PolicyEffects {
             .unwrap_or_default();
         let mut survey = Survey {
             apis: policy::list_planned(&plan.routes),
-            unread: BTreeSet::new(),
-            faults: Vec::new(),
+            ..Survey::default()
         };
         for (route, _) in &plan.routes {
             for (place, ids) in self.places.index.list_recorded(route).places() {
-                let Some(connection) = self.places.find_led(place) else {
+                let found = self.places.find_connection(place).await;
+                let Ok(Some(connection)) = found else {
                     survey.unread.insert(place.tyk.clone());
+                    if found.is_err() {
+                        survey.unreached.insert(route.clone(), place.context.clone());
+                    }
                     continue;
                 };
                 for id in ids {
@@ -141,6 +150,10 @@ impl PolicyEffects {
                 }
             }
         }
+        let apis = &survey.apis;
+        survey
+            .unreached
+            .retain(|route, _| apis.iter().all(|api| api.route != *route));
         Ok(survey)
     }
 
@@ -325,21 +338,27 @@ struct PolicyRun {
 impl PolicyEffects {
     /// Decides about a valid policy. While one of its routes has no API, it stays in each Tyk that has it: its keys would go with
     /// it, and their spent quotas too.
-    fn grant(
+    async fn grant(
         &self,
         valid: &SecurityPolicy,
         plan: &PolicyPlan,
-        apis: &[RouteApi],
+        survey: &Survey,
         recorded: &BTreeSet<Written>,
     ) -> Granted {
+        let apis = &survey.apis;
         let mut granted = policy::grant(valid, &plan.routes, apis);
+        for (route, context) in &survey.unreached {
+            granted.report_unreached(&plan.routes, route, context);
+        }
         let is_away = |(route, _): &(Key, NamedRoute)| !apis.iter().any(|api| api.route == *route);
         if plan.routes.iter().any(is_away) {
-            let led = recorded
-                .iter()
-                .filter_map(|entry| self.places.find_led(&entry.place));
-            led.filter(|connection| connection.mode == Mode::OpenSource)
-                .for_each(|connection| granted.include_tyk(&connection));
+            for entry in recorded {
+                if let Ok(Some(connection)) = self.places.find_connection(&entry.place).await
+                    && connection.mode == Mode::OpenSource
+                {
+                    granted.include_tyk(&connection);
+                }
+            }
         }
         granted
     }
@@ -362,7 +381,7 @@ impl PolicyEffects {
         if let PolicyGoal::Serve(valid) = &plan.goal {
             survey = self.survey(&key, &owner, plan).await?;
             let last = LastValid::renew(valid, &owner.controller, Timestamp::now().as_millisecond());
-            let decided = granted.insert(self.grant(valid, plan, &survey.apis, &recorded));
+            let decided = granted.insert(self.grant(valid, plan, &survey, &recorded).await);
             tasks = build_tasks(valid, &owner, decided, last.rate_changed_at, &survey.unread);
             recorder.valid = last.format();
         }

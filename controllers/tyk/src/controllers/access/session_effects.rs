@@ -243,7 +243,7 @@ impl SessionEffects {
             }
         };
         for target in targets.iter().filter(|target| target.is_ready) {
-            let Some(connection) = self.places.find_led(&target.place) else {
+            let Ok(Some(connection)) = self.places.find_connection(&target.place).await else {
                 let message = format!(
                     "OperatorContext {} gives no connection; see its status",
                     target.place.context
@@ -292,10 +292,7 @@ impl SessionEffects {
 
     /// Takes one step of a revocation, and returns whether it is complete.
     async fn revoke(&self, run: &mut SessionRun<'_>, entry: &Written) -> Result<bool, ReconcileError> {
-        // A mistake in a context must not keep a key alive.
-        let last = || self.places.sync.recall_connection(&entry.place.tyk);
-        let found = self.places.resolve(&entry.place).await;
-        let connection = match found.or_else(|fault| last().map(Some).ok_or(fault)) {
+        let connection = match self.places.resolve(&entry.place).await {
             Ok(Some(connection)) => connection,
             Ok(None) => return Ok(true),
             Err(fault) => {

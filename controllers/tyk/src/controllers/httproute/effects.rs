@@ -16,7 +16,6 @@ use reconcile_kit::{
 use tracing::Instrument as _;
 
 use super::{
-    context_cache::ContextCache,
     controller::{RouteController, RouteDone, RouteKind, RoutePlan},
     jobs::{build_removal_job, build_task_job, create_span, list_untouched, redact_errors},
     metadata::RouteMetadata,
@@ -29,13 +28,14 @@ use super::{
 };
 use crate::{
     annotation::{RecordedIds, TykPlace},
-    client::{TykError, TykErrorClass},
+    client::TykError,
     contexts::Record,
     controllers::{
         access::PolicyBoard,
         handshakes::{CERTIFICATE_RETRY, Handshakes},
         report::outdated_error,
         shared_apis::SharedWriter,
+        tyk_finder::{FoundTyk, TykFinder, moved_error},
     },
     index::{Answer, Index, Watched},
     installation::markers,
@@ -55,8 +55,8 @@ type Unreached = BTreeMap<usize, TykError>;
 pub struct RouteEffects {
     finalizer: Cow<'static, str>,
     sync: Arc<Fleets>,
+    finder: TykFinder,
     shared: SharedWriter,
-    contexts: ContextCache,
     index: Index,
     events: Arc<dyn EventSink>,
     room: WaitingRoom,
@@ -76,12 +76,12 @@ impl RouteEffects {
     ) -> Self {
         Self {
             finalizer: markers::finalizer(controller_name),
+            finder: TykFinder::new(index.clone(), Arc::clone(&sync), contexts, record),
             shared: SharedWriter {
                 index: index.clone(),
                 sync: Arc::clone(&sync),
             },
             sync,
-            contexts: ContextCache::new(contexts, record),
             index,
             events,
             room: WaitingRoom::new(),
@@ -111,7 +111,7 @@ impl RouteEffects {
 
     /// Returns the routes that wait for a changed context. Their next reconcile resolves the context afresh.
     pub(crate) fn unblock_routes(&self, has_changed: impl Fn(&Key) -> bool) -> BTreeSet<Key> {
-        self.contexts.evict_blockers(has_changed)
+        self.finder.evict_blockers(has_changed)
     }
 
     /// Returns the ids in the route's annotation, plus those of its APIs that are known to exist but are not listed there.
@@ -132,18 +132,16 @@ impl RouteEffects {
             if forgotten.is_empty() {
                 continue;
             }
-            let context = &connection.context;
-            if self.index.is_plane_gone(context, &there) {
+            let mut place = TykPlace::of(&connection);
+            if self.index.is_plane_gone(&place.context, &there) {
                 continue;
             }
-            let current = match apis.iter().any(is_there) {
-                true => Ok(connection),
-                false => self.contexts.resolve_context(context, &self.index).await,
-            };
-            let Some(current) = current.ok().filter(|current| current.digest() == there) else {
-                continue;
-            };
-            let place = TykPlace::of(&current);
+            if !apis.iter().any(is_there) {
+                let Ok(FoundTyk::Present(current)) = self.finder.find_tyk(&place).await else {
+                    continue;
+                };
+                place = TykPlace::of(&current);
+            }
             for id in forgotten {
                 recorded.add(&place, id);
             }
@@ -183,7 +181,7 @@ impl RouteEffects {
             .await;
         for (number, task) in sync_plan.tasks.iter().enumerate() {
             if !unreached.contains_key(&number) {
-                self.contexts.record.add(&task.connection).await;
+                self.finder.record.add(&task.connection).await;
             }
         }
         self.sync.keep(&list_untouched(plan, &sync_plan));
@@ -227,19 +225,25 @@ impl RouteEffects {
         })
     }
 
-    /// Returns a connection to the Tyk of a leftover, or the error of each context.
-    async fn find_connection(&self, leftover: &Leftover) -> Result<Arc<Connection>, Vec<(Key, TykError)>> {
+    /// Returns a connection to the Tyk of a leftover, `None` if that Tyk has ended, or the error of each context.
+    async fn find_connection(
+        &self,
+        plan: &RoutePlan,
+        leftover: &Leftover,
+    ) -> Result<Option<Arc<Connection>>, Vec<(Key, TykError)>> {
         let mut errors = Vec::new();
         for context in &leftover.contexts {
-            match self.contexts.resolve_context(context, &self.index).await {
-                Ok(connection) if connection.digest() == leftover.tyk => return Ok(connection),
-                // The same Tyk under a new URL: its documents name the old one.
-                Ok(connection) if self.sync.is_same_tyk(&connection, &leftover.tyk) => return Ok(connection),
-                Ok(_) => {
-                    let why = "it leads to another Tyk now (its url or org is another)";
-                    errors.push((context.clone(), TykError::new(TykErrorClass::NoConnection, why)));
+            let place = TykPlace {
+                context: context.clone(),
+                tyk: leftover.tyk.clone(),
+            };
+            match self.finder.find_tyk(&place).await {
+                // A wrong URL must not take a route out of the Tyk that has its traffic.
+                Ok(FoundTyk::Former(_)) if !plan.wanted.apis.is_empty() => {
+                    errors.push((place.context, moved_error()))
                 }
-                Err(error) => errors.push((context.clone(), error)),
+                Ok(found) => return Ok(found.into_connection()),
+                Err(error) => errors.push((place.context, error)),
             }
         }
         Err(errors)
@@ -365,8 +369,7 @@ impl RouteEffects {
             let tyks = RecordedTyks {
                 recorded: &self.recall_ids(plan).await,
                 sync: &self.sync,
-                contexts: &self.contexts,
-                index: &self.index,
+                finder: &self.finder,
             };
             tyks.add_closed(leaves, &mut due).await;
         }
@@ -411,8 +414,9 @@ impl RouteEffects {
         if asked.is_empty() {
             return;
         }
-        let connection = match self.find_connection(leftover).await {
-            Ok(connection) => connection,
+        let connection = match self.find_connection(plan, leftover).await {
+            Ok(Some(connection)) => connection,
+            Ok(None) => return result.record_leftover(leftover, &asked, &Done::default()),
             Err(errors) => return result.record_blocked(leftover, &asked, &errors),
         };
         let job = Job {
@@ -476,7 +480,7 @@ impl<M: RouteKind> Effects<RouteController<M>> for RouteEffects {
         self.index.report_confirmed(&route, None);
         self.index.report_failing(&route, BTreeSet::new());
         self.handshakes.record_faults(&route, Vec::new());
-        self.contexts.set_blockers(&route, &BTreeSet::new());
+        self.finder.set_blockers(&route, &BTreeSet::new());
     }
 
     async fn perform(
@@ -549,7 +553,7 @@ impl<M: RouteKind> Effects<RouteController<M>> for RouteEffects {
             self.index.report_confirmed(route, verdict);
         }
         self.index.report_failing(route, failing);
-        self.contexts.set_blockers(route, &result.blocked_on);
+        self.finder.set_blockers(route, &result.blocked_on);
         self.handshakes
             .record_faults(route, result.certificate_faults.clone());
         // The Retry layer counts the failures and picks the delay.
@@ -572,7 +576,7 @@ impl<M: RouteKind> Effects<RouteController<M>> for RouteEffects {
             return Ok(Undone::Pending(done));
         }
         if self.sync.owes_removal(&plan.owner.route) {
-            self.contexts.record.add_deleted(&plan.owner.uid).await;
+            self.finder.record.add_deleted(&plan.owner.uid).await;
         }
         Ok(Undone::Released)
     }

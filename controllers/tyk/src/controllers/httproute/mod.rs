@@ -3,7 +3,6 @@
 //! `controller` plans and reports. `effects` patches the route and submits jobs, as the pure `sync_plan` and `outcome`
 //! decide. The meaning of a route belongs to `model`, and the calls to Tyk belong to `sync`.
 
-mod context_cache;
 mod controller;
 mod effects;
 mod entries;

@@ -4,14 +4,13 @@
 use std::sync::Arc;
 
 use super::{
-    context_cache::ContextCache,
     standbys::DueStandbys,
     sync_plan::{WantedApi, format_label},
 };
 use crate::{
-    annotation::{RecordedIds, TykPlace},
+    annotation::RecordedIds,
     client::{TykError, TykErrorClass},
-    index::Index,
+    controllers::tyk_finder::{FoundTyk, TykFinder},
     sync::{Fleets, PackedApi},
     translate::close_copy,
     verdict::{Connection, Spared, UnplannedLeaf, UnplannedLeaves},
@@ -47,21 +46,10 @@ fn may_pass(error: &TykError) -> bool {
 pub(super) struct RecordedTyks<'a> {
     pub(super) recorded: &'a RecordedIds,
     pub(super) sync: &'a Fleets,
-    pub(super) contexts: &'a ContextCache,
-    pub(super) index: &'a Index,
+    pub(super) finder: &'a TykFinder,
 }
 
 impl RecordedTyks<'_> {
-    /// Falls back on the connection that this process used last, whose client outlasts the context.
-    async fn connect(&self, place: &TykPlace) -> Result<Option<Arc<Connection>>, TykError> {
-        let leads_there = |connection: &Arc<Connection>| connection.digest() == place.tyk;
-        let last = self.sync.recall_connection(&place.tyk);
-        match self.contexts.resolve_context(&place.context, self.index).await {
-            Ok(present) => Ok(Some(present).filter(leads_there).or(last)),
-            Err(error) => last.map(Some).ok_or(error),
-        }
-    }
-
     /// Adds a closed copy of each document that must not stay.
     pub(super) async fn add_closed(&self, leaves: &UnplannedLeaves, due: &mut DueStandbys) {
         let guarded = list_guarded(&leaves.0, self.recorded);
@@ -70,10 +58,10 @@ impl RecordedTyks<'_> {
                 .iter()
                 .filter(|(leaf, _)| ids.contains(&leaf.id))
                 .collect();
-            if here.is_empty() || self.index.is_plane_gone(&place.context, &place.tyk) {
+            if here.is_empty() {
                 continue;
             }
-            match self.connect(place).await {
+            match self.finder.find_tyk(place).await.map(FoundTyk::into_connection) {
                 Ok(Some(connection)) => {
                     for (leaf, spared) in here {
                         self.close_leaf(&connection, leaf, spared, due).await;

@@ -533,17 +533,30 @@ fn an_endpoint_enables_metrics_and_a_percentage_adds_traces() {
     assert_eq!(traced["TYK_GW_OPENTELEMETRY_TRACES_TLS_ENABLE"], "false");
 }
 
-/// `UPDATE_GOLDEN=1` writes the file.
 #[test]
 fn the_benchmark_has_the_variables_of_a_pod_with_metrics() {
-    let file = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../../e2e/src/bench/tyk/requests/metrics.json"
+    let variables = list_telemetry(&json!({"endpoint": "http://receiver"}));
+    assert_in_benchmark("metrics.json", variables);
+}
+
+#[test]
+fn the_benchmark_has_the_variables_of_a_pod_without_its_ports_folders_and_redis() {
+    let pod = plan_pod(json!({}), "Deployment public-tyk");
+    let env = pod["containers"][0]["env"].as_array().unwrap().iter();
+    let pairs = env.map(|one| (one["name"].as_str().unwrap().to_owned(), one["value"].clone()));
+    let local = ["PORT", "PATH", "PIDFILELOCATION", "ADDRS"];
+    let general =
+        pairs.filter(|(name, value)| value.is_string() && !local.iter().any(|end| name.ends_with(end)));
+    assert_in_benchmark("managed/variables.json", general.collect());
+}
+
+/// `UPDATE_GOLDEN=1` writes the file.
+fn assert_in_benchmark(name: &str, variables: serde_json::Map<String, Value>) {
+    let file = &format!(
+        "{}/../../e2e/src/bench/tyk/requests/{name}",
+        env!("CARGO_MANIFEST_DIR")
     );
-    let wanted = format!(
-        "{:#}\n",
-        Value::Object(list_telemetry(&json!({"endpoint": "http://receiver"})))
-    );
+    let wanted = format!("{:#}\n", Value::Object(variables));
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
         std::fs::write(file, &wanted).unwrap();
     }

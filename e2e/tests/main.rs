@@ -37,6 +37,7 @@ mod tyk_access;
 mod tyk_backup;
 mod tyk_fleet;
 mod tyk_managed;
+mod tyk_many_sites;
 mod tyk_production;
 mod tyk_protected;
 mod tyk_quick_start;

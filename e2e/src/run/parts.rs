@@ -163,6 +163,7 @@ pub(super) static PARTS: [SuitePart; 18] = [
     SuitePart { name: REAL_TYK, about: "documents and requests on the Tyk Gateway in TYK_GATEWAY_BIN", members: Members::Rows(&[
         scenarios("tyk_week::"),
         scenarios("tyk_rollback::"),
+        scenarios("tyk_many_sites::").with(PREBUILT_GARAGE).busy(),
         scenarios("site_changes::a_rollback"),
         scenarios("tyk_protected::"),
         scenarios("mistakes::each").with(PREBUILT_GARAGE),

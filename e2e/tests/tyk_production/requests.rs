@@ -257,10 +257,11 @@ async fn check_log(shop: &Shop, sent: &[Case], key: &str) -> Result<()> {
     };
     let mut found: Vec<_> = lines.into_iter().map(read).collect();
     found.sort_unstable();
-    let wanted = sent
-        .iter()
-        .enumerate()
-        .map(|(number, case)| (Some(number), Some(case.route), Some(case.status)));
+    let wanted = sent.iter().enumerate().map(|(number, case)| {
+        // The shared API that answers a redirect belongs to no route.
+        let route = (case.status != 301).then_some(case.route);
+        (Some(number), route, Some(case.status))
+    });
     assert_eq!(found.len(), sent.len());
     assert_eq!(
         found
@@ -270,8 +271,10 @@ async fn check_log(shop: &Shop, sent: &[Case], key: &str) -> Result<()> {
         None
     );
     // Tyk logs every answer of a backend, also that to a hop.
-    let is_hop = |line: &&str| read_field(line, "original_path").starts_with("/rw-");
-    assert!(of_hops.iter().all(is_hop), "{of_hops:#?}");
+    for line in of_hops {
+        let path = read_field(line, "original_path");
+        assert!(path.starts_with("/rw-") || path.starts_with("/gwapi-"), "{line}");
+    }
     Ok(())
 }
 

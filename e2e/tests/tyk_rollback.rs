@@ -1,7 +1,8 @@
 //! A managed Gateway through the first revisions of its release, with Tyk Gateway and Valkey. The cluster lacks Tyk's CRDs, so
-//! revision 1 has the context of the class as a hook. No request may fail.
+//! revision 1 has the context of the class as a hook. No request may fail, and no step may leave an API behind.
 
 mod hosts;
+mod leftovers;
 
 use futures::FutureExt as _;
 use routewright_e2e::Result;
@@ -10,6 +11,7 @@ use routewright_e2e::install::tyk::Which;
 use routewright_e2e::install::tyk_managed::load_images;
 use routewright_e2e::scenario::context::scenario_alone;
 use routewright_e2e::scenario::stage::Stage;
+use routewright_e2e::tools::programs::binary;
 use routewright_e2e::tools::released::Released;
 use serde_json::{Value, json};
 
@@ -67,8 +69,9 @@ async fn go_back_and_forth(name: &'static str, cluster: &'static str, source: Op
         site.set_certificate(&made).await?;
         let address = publish(&site).await?;
         let visitor = Visitor::new(cluster, address, [80, 443], &[&made.cert.pem()])?;
-        let hosts = Hosts::publish(&site, address).await?;
-        // When the release is upgraded, rolled back and upgraded again, then no request fails
+        // With the documents of the last release, any reload can fail a mirrored request.
+        let hosts = Hosts::publish(&site, address, source.is_none()).await?;
+        // When the release is upgraded, rolled back and upgraded again, then no request fails and no API is left behind
         site.values["logLevel"] = json!("debug");
         let upgrade = async |step: &str| {
             site.release.install(site.values.clone()).await?;
@@ -79,12 +82,19 @@ async fn go_back_and_forth(name: &'static str, cluster: &'static str, source: Op
             site.release.helm(&words).await?;
             settle(&site, "rolled-back").await
         };
-        for (what, step) in [
-            ("the upgrade", upgrade("upgraded").boxed_local()),
-            ("the rollback", roll_back.boxed_local()),
-            ("the next upgrade", upgrade("upgraded-again").boxed_local()),
+        let present = blocking(binary).await?;
+        let of_revision_1 = source.as_ref().map_or(&present, |source| &source.program);
+        for (what, step, operator) in [
+            ("the upgrade", upgrade("upgraded").boxed_local(), &present),
+            ("the rollback", roll_back.boxed_local(), of_revision_1),
+            ("the next upgrade", upgrade("upgraded-again").boxed_local(), &present),
         ] {
-            hosts.watch(what, play(what, &visitor, step)).await?;
+            let whole = async {
+                step.await?;
+                leftovers::expect_none(&site, what, operator).await
+            };
+            hosts.watch(what, play(what, &visitor, whole)).await?;
+            hosts.expect_copy(&site, what).await?;
         }
         Ok(())
     })

@@ -143,7 +143,7 @@ fn localise(mut text: String, certificates: &Certificates, hop_port: u16) -> Res
         text = text.replace(&name, &content.to_string());
     }
     if text.contains(".shop.svc.cluster.local:") {
-        return Err(Error::other(format!("a backend is none of {BACKENDS:?}")));
+        return Err(Error::other(format!("routes may name only {BACKENDS:?}")));
     }
     Ok(text)
 }

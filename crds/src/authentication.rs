@@ -13,6 +13,7 @@ use crate::common::conditions;
 pub const ROUTEWRIGHT_GROUP: &str = "routewright.dev";
 
 const HEADER: &str = "^[A-Za-z0-9][A-Za-z0-9_-]*$";
+const COOKIE: &str = "^[A-Za-z0-9_-]+$";
 
 /// Desired state of an AuthenticationFilter.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, CustomResource, KubeSchema)]
@@ -38,11 +39,19 @@ const HEADER: &str = "^[A-Za-z0-9][A-Za-z0-9_-]*$";
         type_ = "string",
         json_path = r#".status.conditions[?(@.type=="Accepted")].reason"#
     ),
+    printcolumn(
+        name = "Keys",
+        type_ = "string",
+        json_path = r#".status.conditions[?(@.type=="KeysAvailable")].reason"#
+    ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-preserve-unknown-fields" = true))]
-#[x_kube(validation = ("has(self.jwt) != has(self.apiKey)", "spec needs exactly one of jwt and apiKey"))]
+#[x_kube(validation = (
+    "(has(self.jwt) ? 1 : 0) + (has(self.apiKey) ? 1 : 0) + (has(self.anonymous) ? 1 : 0) == 1",
+    "spec needs exactly one of jwt, apiKey and anonymous",
+))]
 #[non_exhaustive]
 pub struct AuthenticationFilterSpec {
     /// Admits requests with a valid JSON Web Token in the header `Authorization`.
@@ -51,10 +60,19 @@ pub struct AuthenticationFilterSpec {
     /// Admits requests with the key of a TykSession whose SecurityPolicy names the route.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub api_key: Option<ApiKeyAuthentication>,
+    /// Admits every request: the rule is open on purpose. A Gateway that demands authentication must allow that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub anonymous: Option<AnonymousAccess>,
     /// Passes the token or the key on to the backend. Tyk removes it when left out.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keep_credential: Option<bool>,
 }
+
+/// Marks rules as open on purpose. It has no fields.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(extend("x-kubernetes-preserve-unknown-fields" = true))]
+#[non_exhaustive]
+pub struct AnonymousAccess {}
 
 /// The checks of a JSON Web Token.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -65,7 +83,9 @@ pub struct JwtAuthentication {
     /// The claim `iss` must equal this text.
     #[schemars(length(min = 1, max = 2048))]
     pub issuer: String,
-    /// The claim `aud` must hold one of these.
+    /// The claim `aud` must hold one of these. Leave it out only if `requiredClaims` names the client, by `oneOf` on `azp`,
+    /// `client_id`, `appid` or `cid`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(min = 1, max = 16), inner(length(min = 1, max = 2048)))]
     pub audiences: Vec<String>,
     /// The URL of the issuer's public keys, which Tyk fetches.
@@ -81,6 +101,14 @@ pub struct JwtAuthentication {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("enum" = ["RSA", "ECDSA"]))]
     pub signing_method: Option<String>,
+    /// A query parameter that may hold the token in place of the header, as a browser's WebSocket needs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 256), regex(pattern = HEADER))]
+    pub query: Option<String>,
+    /// A cookie that may hold the token in place of the header.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 256), regex(pattern = COOKIE))]
+    pub cookie: Option<String>,
     /// The scopes that admit a token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scopes: Option<RequiredScopes>,
@@ -118,11 +146,8 @@ pub struct RequiredScopes {
 ))]
 #[non_exhaustive]
 pub struct RequiredClaim {
-    /// The name of the claim. Dots lead into an object, as in `realm_access.roles`.
-    #[schemars(
-        length(max = 256),
-        regex(pattern = r"^[A-Za-z_][A-Za-z0-9_]*(\.[A-Za-z_][A-Za-z0-9_]*)*$")
-    )]
+    /// The name of the claim. Dots lead into an object, as in `realm_access.roles`, and `\.` is a dot of a name. A URL is one name.
+    #[schemars(length(max = 256), regex(pattern = r"^([A-Za-z0-9_:/.-]|\\\.)+$"))]
     pub name: String,
     /// The claim must equal one of these. `"true"` and `"7"` also stand for the Boolean and the number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -199,7 +224,8 @@ pub struct AuthenticationFilterStatus {
         skip_serializing_if = "Option::is_none"
     )]
     pub observed_generation: Option<i64>,
-    /// Latest observations, one per type. `Accepted` tells whether routes can use the filter; each route reports its traffic.
+    /// Latest observations, one per type. `Accepted` tells whether routes can use the filter, and `KeysAvailable` whether Tyk can
+    /// read the issuer's keys. Each route reports its traffic.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "conditions")]
     pub conditions: Option<Vec<Condition>>,

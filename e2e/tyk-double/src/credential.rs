@@ -13,6 +13,8 @@ pub(crate) struct Places {
     header: Option<String>,
     query: Option<String>,
     cookie: Option<String>,
+    /// The name of a header that is not enabled.
+    unused_header: Option<String>,
 }
 
 impl Places {
@@ -28,6 +30,10 @@ impl Places {
             header: find("header"),
             query: find("query"),
             cookie: find("cookie"),
+            unused_header: scheme
+                .pointer("/header/name")
+                .and_then(Value::as_str)
+                .map(str::to_owned),
         }
     }
 
@@ -37,6 +43,7 @@ impl Places {
             header: Some("Authorization".to_owned()),
             query: None,
             cookie: None,
+            unused_header: None,
         }
     }
 
@@ -65,7 +72,8 @@ impl Places {
         if let Some(name) = &self.query {
             call.url.remove_parameters(&[name.as_str()]);
         }
-        let header = self.header.as_deref().unwrap_or("Authorization");
+        let header = self.header.as_ref().or(self.unused_header.as_ref());
+        let header = header.map_or("Authorization", String::as_str);
         call.headers.remove(header);
         let name = self.cookie.as_deref().unwrap_or(header);
         let line = call.headers.first("Cookie").unwrap_or_default();

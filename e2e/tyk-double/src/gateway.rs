@@ -14,6 +14,7 @@ use crate::{
     keys,
     reply::{Body, Reply},
     state::File,
+    trace,
 };
 
 /// A request, read to its end.
@@ -48,7 +49,8 @@ fn done(id: &str, action: &str) -> Reply {
 
 /// Whether a request changes something.
 pub(crate) fn changes(request: &Request) -> bool {
-    request.method != "GET" || request.segments.first().is_some_and(|first| first == "reload")
+    let first = request.segments.first().map(String::as_str);
+    (request.method != "GET" && first != Some("debug")) || first == Some("reload")
 }
 
 pub(crate) fn answer(shared: &Shared, request: &Request) -> Done {
@@ -66,6 +68,7 @@ pub(crate) fn answer(shared: &Shared, request: &Request) -> Done {
                 Done::ReloadLater
             };
         }
+        ("POST", ["debug"]) => trace::answer(&request.body),
         ("GET", ["apis", "oas"]) => list(shared),
         ("POST", ["apis", "oas"]) => post(shared, &request.body),
         ("GET", ["apis", "oas", id]) => get(shared, id),

@@ -34,6 +34,15 @@ pub(crate) fn decode(text: &str) -> Option<Vec<u8>> {
 
 /// Fetches a key set by plain HTTP, and blocks meanwhile.
 pub(crate) fn fetch(url: &str) -> Option<Value> {
+    read_body(&fetch_response(url)?)
+}
+
+pub(crate) fn read_body(response: &str) -> Option<Value> {
+    serde_json::from_str(response.split_once("\r\n\r\n")?.1).ok()
+}
+
+/// Returns the whole response, with its head.
+pub(crate) fn fetch_response(url: &str) -> Option<String> {
     let url = Url::parse(url).filter(|url| url.scheme == "http")?;
     let host = &url.authority;
     let mut addresses = host
@@ -47,7 +56,7 @@ pub(crate) fn fetch(url: &str) -> Option<Value> {
     socket.write_all(request.as_bytes()).ok()?;
     let mut answer = String::new();
     socket.read_to_string(&mut answer).ok()?;
-    serde_json::from_str(answer.split_once("\r\n\r\n")?.1).ok()
+    Some(answer)
 }
 
 fn encode_der(tag: u8, content: &[u8]) -> Vec<u8> {

@@ -52,6 +52,7 @@ mod server;
 mod state;
 mod switches;
 mod tls;
+mod trace;
 mod upstream;
 mod url;
 mod validation;

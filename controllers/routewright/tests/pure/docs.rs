@@ -146,7 +146,7 @@ fn tyk_model() -> String {
 #[test]
 fn every_reason_of_gateway_api_on_tyk_is_explained_and_no_other() {
     // given the words in CamelCase of the model and the controllers that are neither kinds nor values of fields
-    const OTHER: [&str; 37] = [
+    const OTHER: [&str; 38] = [
         "API",
         "AllowInsecureFallback",
         "AllowValidOnly",
@@ -183,6 +183,7 @@ fn every_reason_of_gateway_api_on_tyk_is_explained_and_no_other() {
         "Bucket",
         "PartiallyInvalid",
         // Names of headers.
+        "Host",
         "Origin",
         "Vary",
         // Names in Debug output.
@@ -237,6 +238,8 @@ fn every_reason_of_gateway_api_on_tyk_is_explained_and_no_other() {
             "TokensRejected",
             "OverlappingPolicies",
             "Outranked",
+            "Bypassed",
+            "ClosedByDemand",
         ])
         .map(str::to_owned)
         .collect();

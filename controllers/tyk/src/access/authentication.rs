@@ -1,10 +1,13 @@
 //! Reads how a Tyk OAS document authenticates its clients, and names the policies of its tokens. `schemes` has Tyk's rules.
 
-use serde_json::Value;
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use serde_json::{Value, json};
 
-use super::schemes::{SchemeKind, Schemes, find_key, find_mut, is_enabled, list_entries, read, read_list};
+use super::schemes::{
+    SchemeKind, Schemes, find_key, find_mut, is_enabled, list_entries, read, read_list, read_text,
+};
 use crate::{
-    objects::Quoted,
+    objects::{Quoted, text::check_safe},
     translate::{EXTENSION, attach::is_route_operation},
 };
 
@@ -60,6 +63,8 @@ fn is_own_answer(id: &str, settings: &Value) -> bool {
 }
 
 const POLICIES: &str = "defaultPolicies";
+const KEY_SETS: &str = "jwksURIs";
+const CACHE_TIMEOUT: &str = "cacheTimeout";
 
 /// Lists the ids in `defaultPolicies` of the JWT scheme that Tyk uses.
 pub fn list_jwt_policies(document: &Value) -> Vec<&str> {
@@ -88,6 +93,55 @@ pub(crate) fn set_jwt_policies(document: &mut Value, ids: &[String]) -> Result<(
     let key = find_key(settings, POLICIES).map_or_else(|| POLICIES.to_owned(), Clone::clone);
     settings.as_object_mut().ok_or(NO_SCHEME)?.insert(key, ids.into());
     Ok(())
+}
+
+/// Gives the key sets of a definition Tyk's usual lifetime unless they name one. They would otherwise get the gateway's, which
+/// Routewright raises to a day, and a withdrawn key would work that long.
+pub(crate) fn limit_key_caches(document: &mut Value) {
+    const USUAL: &str = "4m";
+    let Some(scheme) = Schemes::of(document).find_active(SchemeKind::Jwt) else {
+        return;
+    };
+    let (name, mut sets) = (
+        scheme.name.to_owned(),
+        read_list(scheme.settings, KEY_SETS).to_vec(),
+    );
+    if sets.is_empty() {
+        // A URL in `source` has no field for a lifetime. The list takes its place.
+        sets.extend(find_source_url(read_text(scheme.settings, "source")).map(|url| json!({"url": url})));
+    }
+    let mut is_changed = false;
+    for set in sets
+        .iter_mut()
+        .filter(|set| read(set, &[CACHE_TIMEOUT]).is_null())
+    {
+        if let Some(set) = set.as_object_mut() {
+            set.insert(CACHE_TIMEOUT.to_owned(), USUAL.into());
+            is_changed = true;
+        }
+    }
+    let schemes = find_mut(
+        document,
+        &[EXTENSION, "server", "authentication", "securitySchemes"],
+    );
+    if let Some(settings) = schemes.and_then(|all| all.get_mut(&name)).filter(|_| is_changed) {
+        let key = find_key(settings, KEY_SETS).map_or_else(|| KEY_SETS.to_owned(), Clone::clone);
+        settings
+            .as_object_mut()
+            .map(|fields| fields.insert(key, sets.into()));
+    }
+}
+
+/// Tyk takes a URL in `source` as it is, or in Base64.
+fn find_source_url(source: &str) -> Option<String> {
+    let decoded = STANDARD
+        .decode(source)
+        .ok()
+        .and_then(|bytes| String::from_utf8(bytes).ok());
+    let mut forms = [source.to_owned()].into_iter().chain(decoded);
+    forms.find(|text| {
+        (text.starts_with("http://") || text.starts_with("https://")) && check_safe(text).is_ok()
+    })
 }
 
 #[cfg(test)]
@@ -169,6 +223,33 @@ x-tyk-api-gateway: {{server: {}}}",
                 format!("{{authentication: {{enabled: true, securitySchemes: {{{schemes}}}, {more}}}}}");
             let found = Authentication::of(&build(security, &server));
             assert_eq!(found, wanted, "{security} {server}");
+        }
+    }
+
+    #[test]
+    fn a_key_set_without_a_lifetime_gets_four_minutes() {
+        for (fields, wanted) in [
+            (
+                "jwksURIs: [{url: a}, {url: b, cacheTimeout: 1h}]",
+                "[{url: a, cacheTimeout: 4m}, {url: b, cacheTimeout: 1h}]",
+            ),
+            (
+                "source: aHR0cHM6Ly9hL2tleXM=",
+                "[{url: 'https://a/keys', cacheTimeout: 4m}]",
+            ),
+            ("source: LS0tLS1CRUdJTg==", "null"),
+        ] {
+            let server = format!(
+                "{{authentication: {{enabled: true, securitySchemes: {{token: {{enabled: true, {fields}}}}}}}}}"
+            );
+            let mut document = build("[{token: []}]", &server);
+            limit_key_caches(&mut document);
+            let scheme = &document[EXTENSION]["server"]["authentication"]["securitySchemes"]["token"];
+            assert_eq!(
+                scheme[KEY_SETS],
+                serde_saphyr::from_str::<Value>(wanted).unwrap(),
+                "{fields}"
+            );
         }
     }
 

@@ -9,6 +9,15 @@ use super::authentication::Authentication;
 /// The type of the condition. A route whose rules all demand nothing does not have it.
 pub const AUTHENTICATION: &str = "routewright.dev/Authentication";
 
+/// The reason of the condition while an open rule gets requests of a protected one.
+pub const BYPASSED: &str = "Bypassed";
+
+/// The reason of the warning for an open rule that answers 500, because another route demands authentication for its requests.
+pub const CLOSED_BY_DEMAND: &str = "ClosedByDemand";
+
+/// Ends the text of a rule that has lost some of its matches.
+const EXCEPTION: &str = " (except where another route comes first)";
+
 /// The fate of a request without a credential.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RuleDemand {
@@ -51,8 +60,25 @@ pub fn read_demands(message: Option<&str>, rules: usize) -> Vec<String> {
     let Some(message) = message else {
         return vec![RuleDemand::NOTHING.to_string(); rules];
     };
-    let parts = message.split("; ").filter_map(|part| part.split_once(": "));
-    parts.map(|(_, text)| text.to_owned()).collect()
+    let parts = message.split("; ").enumerate();
+    let texts = parts.map_while(|(index, part)| part.strip_prefix(&format!("rule {index}: ")));
+    texts.map(str::to_owned).collect()
+}
+
+/// Corrects the condition of a route whose `rules` lose requests to open ones. `requests` names those, behind the list of rules.
+pub(crate) fn add_bypasses(condition: &Condition, rules: &BTreeSet<usize>, requests: &str) -> Condition {
+    let texts = read_demands(Some(&condition.message), 0).into_iter().enumerate();
+    let texts = texts.map(|(index, text)| {
+        if rules.contains(&index) && text != RuleDemand::Dropped.to_string() && !text.ends_with(EXCEPTION) {
+            format!("{text} (except where an open rule comes first)")
+        } else {
+            text
+        }
+    });
+    let is_enforced = condition.status == true.into();
+    let reason = if is_enforced { BYPASSED } else { condition.reason };
+    let message = format!("{}; {requests}", format_demands(texts));
+    Condition::new(AUTHENTICATION, false, reason, message)
 }
 
 /// The rules of a route whose matches another route serves.
@@ -67,12 +93,11 @@ pub(crate) struct OutrankedRules {
 impl OutrankedRules {
     /// Corrects the condition of a route. A rule's protection does not apply to the requests that another route gets.
     pub(crate) fn correct(&self, condition: &Condition) -> Condition {
-        const EXCEPTION: &str = " (except where another route comes first)";
         let mut texts = read_demands(Some(&condition.message), 0);
         let unguarded = [RuleDemand::NOTHING, RuleDemand::Dropped].map(|demand| demand.to_string());
         let mut is_enforced = true;
         for (index, text) in texts.iter_mut().enumerate() {
-            if self.losing.contains(&index) && !unguarded.contains(text) {
+            if self.losing.contains(&index) && !unguarded.iter().any(|word| text.starts_with(word)) {
                 is_enforced = false;
                 *text = if self.serving.contains(&index) {
                     format!("{}{EXCEPTION}", text.trim_end_matches(EXCEPTION))

@@ -5,11 +5,12 @@
 
 use std::collections::BTreeMap;
 
-use routewright_crds::authentication::{ApiKeyAuthentication, JwtAuthentication, RequiredClaim};
+use routewright_crds::authentication::{ApiKeyAuthentication, JwtAuthentication};
 use serde_json::{Map, Value, json};
 
 use super::{
     admission::FILTER_POLICY,
+    claims::list_checks,
     policy::{AFTER_EXPIRY, COUNTER_NAME, POLICY, POLICY_ID, build_right},
     schemes::find_mut,
     session::CLIENT,
@@ -27,6 +28,7 @@ use crate::{
 
 /// The name of the one security scheme.
 const SCHEME: &str = "filter";
+const UNUSED_HEADER: &str = "X-Routewright-Unused";
 /// The root key with the digest of the filter that a document was made from.
 pub(super) const CHECKS: &str = "x-routewright-filter";
 /// Leaves a quarter of a minute for a new signing key to be fetched.
@@ -61,37 +63,22 @@ fn describe_key(key: &ApiKeyAuthentication) -> FilterScheme {
         (_, _, Some(name)) => ("cookie", name.as_str()),
         (header, ..) => ("header", header.as_deref().unwrap_or(AUTHORIZATION)),
     };
+    let mut settings = json!({"enabled": true});
+    if place != "header" {
+        // Tyk removes a header along with the key, and by default that is the backend's own `Authorization`.
+        set(
+            &mut settings,
+            "header",
+            json!({"enabled": false, "name": UNUSED_HEADER}),
+        );
+    }
     let owner = key.owner_header.iter().cloned();
     FilterScheme {
         declared: json!({"type": "apiKey", "in": place, "name": name}),
-        settings: json!({"enabled": true}),
+        settings,
         headers: owner
             .map(|header| (header, format!("$tyk_meta.{CLIENT}")))
             .collect(),
-    }
-}
-
-/// Lists a text, and the Boolean or number that it spells.
-fn list_meanings(text: &str) -> impl Iterator<Item = Value> {
-    let typed = serde_json::from_str(text).ok();
-    let typed = typed.filter(|value: &Value| value.is_boolean() || value.is_i64());
-    std::iter::once(Value::from(text)).chain(typed)
-}
-
-/// Lists Tyk's checks of one claim, by the claim's path.
-fn list_checks(claim: &RequiredClaim) -> Vec<(String, Value)> {
-    let (name, required) = (claim.name.clone(), json!({"type": "required"}));
-    match (&claim.one_of, &claim.contains) {
-        (Some(values), _) => {
-            let values: Value = values.iter().flat_map(|text| list_meanings(text)).collect();
-            vec![(name, json!({"type": "exact_match", "allowedValues": values}))]
-        }
-        // In a text, Tyk would find `admin` in `no-admin`. Only a list has a first entry.
-        (None, Some(values)) => vec![
-            (format!("{name}.0"), required),
-            (name, json!({"type": "contains", "allowedValues": values})),
-        ],
-        (None, None) => vec![(name, required)],
     }
 }
 
@@ -103,14 +90,23 @@ fn describe_jwt(jwt: &JwtAuthentication, policy: &str) -> FilterScheme {
         "signingMethod": jwt.signing_method.as_deref().unwrap_or("RSA").to_ascii_lowercase(),
         "jwksURIs": [{"url": jwt.jwks_uri, "cacheTimeout": format!("{seconds}s")}],
         "allowedIssuers": [jwt.issuer],
-        "allowedAudiences": jwt.audiences,
         "identityBaseField": "sub",
+        // A token that a client got for itself may lack a subject.
+        "subjectClaims": ["sub", "client_id", "azp", "appid", "cid"],
         "issuedAtValidationSkew": CLOCK_SKEW_SECONDS,
         "notBeforeValidationSkew": CLOCK_SKEW_SECONDS,
         // Otherwise Tyk looks up the claim `azp` among its own OAuth clients for every request.
         "idpClientIdMappingDisabled": true,
     });
     let fields = enter(&mut settings, &[]);
+    if !jwt.audiences.is_empty() {
+        set(fields, "allowedAudiences", json!(jwt.audiences));
+    }
+    for (place, name) in [("query", &jwt.query), ("cookie", &jwt.cookie)] {
+        if let Some(name) = name {
+            set(fields, place, json!({"enabled": true, "name": name}));
+        }
+    }
     match &jwt.scopes {
         // A token without one of the scopes gets no policy, and so 403.
         Some(scopes) => {
@@ -237,9 +233,22 @@ pub(crate) fn digest_checks(filter: &AuthenticationFilter) -> String {
     hash_fields([policy, &canonical(&json!(spec))], 8)
 }
 
+/// Removes the authentication from the document of a definition, for rules that are open on purpose.
+fn open_document(mut document: Value) -> Value {
+    remove_exemptions(&mut document);
+    remove(&mut document, "security");
+    for name in ["authentication", "clientCertificates"] {
+        remove(enter(&mut document, &[EXTENSION, "server"]), name);
+    }
+    document
+}
+
 /// Builds the document for the rules of a route that name a valid filter. The filter replaces the authentication of the attached
 /// definition, whose `document` supplies everything else.
 pub(crate) fn build_document(filter: &AuthenticationFilter, route: &Key, mut document: Value) -> Value {
+    if filter.is_anonymous() {
+        return open_document(document);
+    }
     let spec = &filter.spec;
     let scheme = match &spec.jwt {
         Some(jwt) => describe_jwt(jwt, &identify_policy(route, &filter.meta.key.name)),

@@ -13,9 +13,11 @@
 
 pub mod admission;
 pub mod authentication;
+pub(crate) mod claims;
 pub mod demands;
 pub mod filter;
 pub mod jwt;
+pub mod key_sets;
 pub mod last_valid;
 pub mod policy;
 pub mod record;

@@ -225,6 +225,18 @@ impl TykClient for GatewayClient {
         self.http.json(&call, &answer)
     }
 
+    async fn trace(&self, request: &Value) -> Result<Value, TykError> {
+        let body = request.to_string();
+        let mut call =
+            Call::new("trace", Method::POST, "/tyk/debug").body("application/json", body.as_bytes());
+        (call.writes, call.repeat) = (false, false);
+        let answer = self.http.call(&call, self.http.deadline()).await?;
+        let trace = serde_json::from_slice(&answer.body)
+            .ok()
+            .filter(|_| answer.is_success());
+        trace.ok_or_else(|| self.http.error(Failing, &call, "the answer is no trace"))
+    }
+
     async fn certificate(&self, id: &str) -> Result<Option<StoredCertificate>, TykError> {
         let Some(found) = self.store(id).read(id, self.http.deadline()).await? else {
             return Ok(None);

@@ -192,6 +192,15 @@ pub trait TykClient: Send + Sync + 'static {
         Ok(Value::Null)
     }
 
+    /// Makes an open-source gateway pass one request through a document that it does not store. The answer may quote any host
+    /// that the document names, so no error does.
+    async fn trace(&self, _request: &Value) -> Result<Value, TykError> {
+        Err(TykError::new(
+            TykErrorClass::Refused,
+            "only an open-source gateway traces requests",
+        ))
+    }
+
     /// Reads a certificate from the store; `None` if the id is not found.
     async fn certificate(&self, id: &str) -> Result<Option<StoredCertificate>, TykError>;
 

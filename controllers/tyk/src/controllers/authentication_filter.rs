@@ -1,11 +1,12 @@
-//! `tyk-authenticationfilter`: writes the condition Accepted of AuthenticationFilters. The routes that name a filter write its
-//! documents, so this controller calls no Tyk and needs no finalizer.
+//! `tyk-authenticationfilter`: writes the conditions Accepted and KeysAvailable of AuthenticationFilters. The routes that name a
+//! filter write its documents, so this controller changes nothing in Tyk and needs no finalizer.
 
 use std::time::Duration;
 
 use kube::Resource as _;
 use reconcile_kit::{
-    Context, Controller, End, ErrorClass, Outcome, Plan, ReconcileError, Report, Request,
+    Condition, Context, Controller, Effects, End, ErrorClass, Outcome, OwnerPatch, Plan, ReconcileError,
+    Report, Request, Undone,
     cache::{ApiState, Handle},
     status::{
         StatusContract, StatusMode,
@@ -13,20 +14,26 @@ use reconcile_kit::{
     },
 };
 
-use super::report::report_without_status;
+use tokio::time::Instant;
+
+use super::{
+    key_sets::KeySetChecker,
+    report::{report_without_status, to_note},
+};
 use crate::{
+    access::key_sets::{KEYS_AVAILABLE, KeySource, report_checks},
     index::{
         Answer, Index,
         cached::{FILTERS, WatchedFilter},
     },
-    model::judge_filter,
+    model::{judge_filter, warn_of_filter},
     objects::{AuthenticationFilter, Kind},
 };
 
 /// The status fields that this controller owns.
 pub(super) const CONTRACT: StatusContract = StatusContract {
     manager: "routewright-tyk-authenticationfilter",
-    conditions: &["Accepted", RECONCILING],
+    conditions: &["Accepted", KEYS_AVAILABLE, RECONCILING],
     fields: &[OBSERVED_GENERATION],
     mode: StatusMode::Apply,
 };
@@ -39,7 +46,7 @@ pub(super) struct FilterController(pub Index);
 impl Controller for FilterController {
     type Object = WatchedFilter;
     type Plan = Answer<AuthenticationFilter>;
-    type Done = ();
+    type Done = KeyReport;
     const NAME: &'static str = "tyk-authenticationfilter";
 
     async fn plan(&self, request: &Request<WatchedFilter>) -> Result<Plan<Self::Plan>, ReconcileError> {
@@ -50,13 +57,69 @@ impl Controller for FilterController {
         match end {
             End::Settled {
                 plan: Answer::Known(filter),
+                done,
                 ..
-            } => Report::new(Outcome::Done)
-                .condition(judge_filter(filter))
-                .with_reconciling()
-                .observing(watched.meta()),
+            } => {
+                let mut report = Report::new(Outcome::Done.no_later_than(done.next_check))
+                    .condition(judge_filter(filter))
+                    .with_reconciling();
+                report.notes.extend(warn_of_filter(filter).as_ref().map(to_note));
+                let keys = done.condition.iter().cloned();
+                keys.fold(report, Report::condition).observing(watched.meta())
+            }
             end => report_without_status(end),
         }
+    }
+}
+
+/// What Tyk says about the keys of a filter.
+#[derive(Debug, Default)]
+pub(super) struct KeyReport {
+    /// `None` unless some Tyk checks JWTs with the filter.
+    condition: Option<Condition>,
+    next_check: Option<Duration>,
+}
+
+/// Asks each Tyk that uses a filter about its keys.
+pub(super) struct FilterEffects {
+    pub index: Index,
+    pub checker: KeySetChecker,
+}
+
+impl Effects<FilterController> for FilterEffects {
+    fn finalizer(&self) -> Option<&str> {
+        None
+    }
+
+    async fn perform(
+        &self,
+        _: &Request<WatchedFilter>,
+        plan: &Answer<AuthenticationFilter>,
+        _: &OwnerPatch,
+    ) -> Result<KeyReport, ReconcileError> {
+        let Answer::Known(filter) = plan else {
+            return Ok(KeyReport::default());
+        };
+        let mut checks = Vec::new();
+        if let Some(source) = filter.spec.jwt.as_ref().map(KeySource::of) {
+            for connection in self.index.list_filter_connections(&filter.meta.key) {
+                checks.push(self.checker.check(&connection, &source).await);
+            }
+        }
+        let next = checks.iter().map(|timed| timed.next).min();
+        Ok(KeyReport {
+            condition: report_checks(&Vec::from_iter(checks.iter().map(|timed| timed.check))),
+            next_check: next.map(|next| next.saturating_duration_since(Instant::now())),
+        })
+    }
+
+    async fn undo(
+        &self,
+        _: &Request<WatchedFilter>,
+        _: &Answer<AuthenticationFilter>,
+        _: &OwnerPatch,
+    ) -> Result<Undone<KeyReport>, ReconcileError> {
+        Ok(Undone::Released)
     }
 }
 

@@ -40,6 +40,7 @@ pub const REASONS: &[&str] = &[
     "BackendNotFound",
     "BaseDocumentInvalid",
     "BaseDocumentUnresolved",
+    "Bypassed",
     "Connected",
     "DataPlaneShared",
     "Enforced",

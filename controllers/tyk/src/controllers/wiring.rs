@@ -13,7 +13,7 @@ use reconcile_kit::{
 
 use super::{
     access::{AccessPlaces, AccessWiring, PolicyBoard},
-    authentication_filter::{self, FilterController},
+    authentication_filter::{self, FilterController, FilterEffects},
     backend_tls::{self, PolicyController},
     certificate_gauge::CertificateGauge,
     connectivity::{self, ConnectionHealth, ContextController, ContextEffects, InstalledSchema},
@@ -23,6 +23,7 @@ use super::{
     handover::record_lost,
     handshakes::Handshakes,
     httproute::{self, RouteController, RouteEffects, RouteKind},
+    key_sets::KeySetChecker,
     listenerset::{self, ListenerSetController},
     managed::{self, ManagedController},
     memory_gauge::MemoryGauge,
@@ -132,7 +133,7 @@ pub fn register(mut operator: Operator, options: &Options, reach: NewReach) -> O
         let routes = wiring.routes.clone();
         let on_policy = routes.follow_policies(&wiring.caches);
         operator = access.register(operator, on_policy, move |changed| routes.enqueue(changed));
-        operator = wiring.register_filters(operator);
+        operator = wiring.register_filters(operator, sync);
     }
     operator = wiring.register_http_routes(operator, effects, places);
     wiring.register_definitions(operator)
@@ -323,14 +324,24 @@ impl Wiring<'_> {
             .status(backend_tls::CONTRACT)
     }
 
-    fn register_filters(&self, operator: Operator) -> Operator {
+    fn register_filters(&self, operator: Operator, sync: Arc<Fleets>) -> Operator {
         let (queue, filters) = (self.context.queue::<FilterController>(), &self.caches.filters);
-        self.index
-            .listen(Box::new(move |changes| enqueue(&queue, &changes.filters)));
+        let index = self.index.clone();
+        self.index.listen(Box::new(move |changes| {
+            enqueue(
+                &queue,
+                changes.filters.union(&index.list_named_filters(&changes.routes)),
+            );
+        }));
+        let effects = FilterEffects {
+            index: self.index.clone(),
+            checker: KeySetChecker::new(sync),
+        };
         let report =
             authentication_filter::report_readable(self.context.clone(), filters.clone(), self.index.clone());
         let operator = operator.presence(Origin::Crd, &[FILTERS]).task(report);
         self.attach_to_index(operator.controller(FilterController(self.index.clone())), filters)
+            .effects(effects)
             .status(authentication_filter::CONTRACT)
     }
 

@@ -239,6 +239,12 @@ pub const TYK_SETTINGS: &[TykSetting] = &[
         "each fetch of the keys for JWTs leaves a connection open",
     ),
     switch(
+        "jwks.cache.timeout",
+        "TYK_GW_JWKS_CACHE_TIMEOUT",
+        "Tyk drops the keys for JWTs after 240 s, whatever jwksCacheSeconds says",
+    )
+    .with_value("86400", AcceptedValues::SecondsAbove(240)),
+    switch(
         "policies.policy_path",
         "TYK_GW_POLICIES_POLICYPATH",
         "Tyk's API stores no policy, and a valid JWT without its policy gets 500",

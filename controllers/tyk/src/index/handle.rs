@@ -130,6 +130,20 @@ impl Index {
         self.query(Kind::AuthenticationFilter, key, cached, |model| model.filter(key))
     }
 
+    /// Lists one connection to each Tyk that has APIs with a filter.
+    pub(crate) fn list_filter_connections(&self, filter: &Key) -> Vec<Arc<Connection>> {
+        self.0.state.lock().model().list_filter_connections(filter)
+    }
+
+    /// Lists the filters that some routes name.
+    pub(crate) fn list_named_filters(&self, routes: &BTreeSet<Key>) -> BTreeSet<Key> {
+        let state = self.0.state.lock();
+        let named = routes
+            .iter()
+            .flat_map(|route| state.model().list_named_filters(route));
+        named.collect()
+    }
+
     /// Returns the verdict for an OperatorContext; `None` if no GatewayClass names the context.
     pub(crate) fn context(&self, key: &Key) -> Answer<ContextVerdict> {
         let state = self.0.state.lock();

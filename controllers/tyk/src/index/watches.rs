@@ -14,6 +14,7 @@ use reconcile_kit::{
     ApiKind,
     cache::{Cached, Change, Handle, Scope, Selector, WatchGuard, WatchHub},
 };
+use serde_json::json;
 
 use super::{
     cached::{
@@ -246,6 +247,7 @@ impl Watches {
                 let namespace = objects::Namespace {
                     key: key.clone(),
                     labels,
+                    has_stray_demand: objects::requires_authentication(&json!({"metadata": new.metadata})),
                 };
                 Some(Message::Seen {
                     source,

@@ -27,6 +27,9 @@ pub const REQUIRE_AUTHENTICATION: &str = "routewright.dev/require-authentication
 /// The annotation with which the owner of a Gateway exempts ACME challenges from its demand and its definition, and its value.
 pub const ALLOW_ACME: (&str, &str) = ("routewright.dev/allow-acme-challenges", "true");
 
+/// The annotation with which the owner of a Gateway lets rules that are open on purpose meet its demand, and its value.
+pub const ALLOW_ANONYMOUS: (&str, &str) = ("routewright.dev/allow-anonymous", "true");
+
 /// The finalizer that an installation puts on routes.
 pub fn finalizer(controller: &str) -> Cow<'static, str> {
     qualify_name(FINALIZER, controller)

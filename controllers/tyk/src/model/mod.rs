@@ -46,7 +46,10 @@ pub use common::hostname::intersect as intersect_hosts;
 pub use gateway::{client_certificates::INSECURE_MODE, connection::connection_of};
 pub use queries::applied::AppliedDefinition;
 pub(crate) use queries::succession::Vacancy;
-pub use route::{definition::unavailable, filter::judge_filter};
+pub use route::{
+    definition::unavailable,
+    filter::{judge_filter, warn_of_filter},
+};
 pub use stages::declared_limits::LIMITED;
 pub use stages::loads::MEMORY_LOW;
 pub use stages::recompute::{Input, Model};

@@ -12,6 +12,8 @@ use super::{DecodeError, Meta, Problem, Scope, field::Field, text};
 
 /// The header of a token, and by default of a key.
 pub(crate) const AUTHORIZATION: &str = "Authorization";
+/// The claims in which providers name the client that got a token.
+pub(crate) const CLIENT_CLAIMS: [&str; 4] = ["azp", "client_id", "appid", "cid"];
 /// The most entries of each list.
 const MAX_ENTRIES: usize = 16;
 
@@ -27,6 +29,22 @@ pub struct AuthenticationFilter {
 }
 
 impl AuthenticationFilter {
+    /// Whether the rules that name the filter are open on purpose.
+    pub(crate) fn is_anonymous(&self) -> bool {
+        self.spec.anonymous.is_some()
+    }
+
+    /// Lists the headers in which the backend learns who the client is.
+    pub(crate) fn list_identity_headers(&self) -> impl Iterator<Item = &str> {
+        let claims = self
+            .spec
+            .jwt
+            .iter()
+            .flat_map(|jwt| jwt.claims_to_headers.iter().flatten());
+        let owner = self.spec.api_key.iter().flat_map(|key| &key.owner_header);
+        claims.map(|one| &one.header).chain(owner).map(String::as_str)
+    }
+
     /// Reads an AuthenticationFilter.
     pub fn decode(value: &Value) -> Result<Self, DecodeError> {
         let (spec, mut problems) = Field::root(value, "spec").collect(read_spec);
@@ -46,10 +64,11 @@ impl AuthenticationFilter {
 
 fn read_spec(at: Field<'_>) -> AuthenticationFilterSpec {
     let spec: AuthenticationFilterSpec = at.decode_strict();
-    match (&spec.jwt, &spec.api_key) {
-        (Some(jwt), None) => check_jwt(jwt, at.field("jwt")),
-        (None, Some(key)) => check_key(key, at.field("apiKey")),
-        _ => at.refuse("must have exactly one of jwt and apiKey"),
+    match (&spec.jwt, &spec.api_key, &spec.anonymous) {
+        (Some(jwt), None, None) => check_jwt(jwt, at.field("jwt")),
+        (None, Some(key), None) => check_key(key, at.field("apiKey")),
+        (None, None, Some(_)) => {}
+        _ => at.refuse("must have exactly one of jwt, apiKey and anonymous, such as anonymous: {}"),
     }
     spec
 }
@@ -94,7 +113,15 @@ fn check_header(at: Field<'_>, taken: &mut BTreeSet<String>) {
 
 fn check_jwt(jwt: &JwtAuthentication, at: Field<'_>) {
     check_text(at.field("issuer"));
-    check_alternatives(at.field("audiences"));
+    if !jwt.audiences.is_empty() || at.field("audiences").is_set() {
+        check_alternatives(at.field("audiences"));
+    } else if !requires_value(jwt, &CLIENT_CLAIMS) {
+        at.field("audiences").refuse(
+            "must be set, unless requiredClaims has oneOf for the client's id in azp, client_id, appid or cid",
+        );
+    }
+    let places = ["query", "cookie"].map(|name| at.field(name));
+    places.into_iter().filter(Field::is_set).for_each(check_word);
     check_text(at.field("jwksURI"));
     let url = reqwest::Url::parse(&jwt.jwks_uri);
     if !url.is_ok_and(|url| matches!(url.scheme(), "http" | "https") && url.password().is_none()) {
@@ -129,7 +156,7 @@ fn check_jwt(jwt: &JwtAuthentication, at: Field<'_>) {
         .zip(at.field("requiredClaims").items())
     {
         check_claim(claim, at);
-        if !names.insert(&claim.name) {
+        if !names.insert(split_claim_name(&claim.name).ok_or(&claim.name)) {
             at.field("name")
                 .refuse("stands twice, and Tyk has one check for each claim; merge the entries");
         }
@@ -151,12 +178,36 @@ fn check_scopes(at: Field<'_>) {
     }
 }
 
+/// Whether a token needs a certain value in one of these claims.
+pub(crate) fn requires_value(jwt: &JwtAuthentication, names: &[&str]) -> bool {
+    let mut claims = jwt.required_claims.iter().flatten();
+    claims.any(|claim| claim.one_of.is_some() && names.contains(&claim.name.as_str()))
+}
+
+/// Splits the name of a required claim into the keys that lead to it; `None` if it is not valid.
+pub(crate) fn split_claim_name(name: &str) -> Option<Vec<String>> {
+    let keys: Vec<String> = if name.contains("://") {
+        vec![name.replace(r"\.", ".")]
+    } else {
+        let marked = name.replace(r"\.", "\n");
+        marked.split('.').map(|key| key.replace('\n', ".")).collect()
+    };
+    let is_valid = name.len() <= 256 && !name.contains('\n') && keys.iter().all(|key| is_claim_key(key));
+    is_valid.then_some(keys)
+}
+
+/// A number would also be an index into a list.
+fn is_claim_key(key: &str) -> bool {
+    key.bytes()
+        .all(|byte| byte.is_ascii_alphanumeric() || b"_-:/.".contains(&byte))
+        && !key.bytes().all(|byte| byte.is_ascii_digit())
+}
+
 fn check_claim(claim: &RequiredClaim, at: Field<'_>) {
-    // Tyk reads the name as a query, in which other characters have a meaning.
-    let is_step = |step: &str| is_word(step) && !step.contains('-') && !step.starts_with(char::is_numeric);
-    if !claim.name.split('.').all(is_step) {
-        at.field("name")
-            .refuse("must be words of letters, digits and underscores, joined by dots");
+    if split_claim_name(&claim.name).is_none() {
+        at.field("name").refuse(
+            r"must be a URL, or names joined by dots; a name has letters, digits and _ - : /, and \. for a dot of its own",
+        );
     }
     match (&claim.one_of, &claim.contains) {
         (Some(_), Some(_)) => at.refuse("takes oneOf or contains, not both"),

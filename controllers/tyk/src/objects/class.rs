@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::{
     DecodeError, Meta, Scope,
     field::{Field, non_empty},
+    meta::requires_authentication,
 };
 
 /// A GatewayClass of any controller.
@@ -21,6 +22,8 @@ pub struct GatewayClass {
     pub parameters: Option<ParametersRef>,
     /// Namespaces whose Gateways may be of the class, sorted; `None` for all. See [`GATEWAY_NAMESPACES`].
     pub(crate) gateway_namespaces: Option<Vec<String>>,
+    /// It carries the demand for authentication, which has no effect here.
+    pub(crate) has_stray_demand: bool,
 }
 
 /// Annotation of a GatewayClass: names of the namespaces whose Gateways may be of the class, with commas or white space
@@ -56,6 +59,7 @@ impl GatewayClass {
             controller_name: spec.controller_name,
             parameters: spec.parameters_ref.map(ParametersRef::reduce),
             gateway_namespaces,
+            has_stray_demand: requires_authentication(value),
         })
     }
 }

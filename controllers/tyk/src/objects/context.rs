@@ -25,6 +25,8 @@ pub struct OperatorContext {
     pub(crate) data_plane: Option<DataPlane>,
     /// spec.keepAccepted
     pub(crate) keeps_accepted: bool,
+    /// It carries the demand for authentication, which has no effect here.
+    pub(crate) has_stray_demand: bool,
     /// Fields that do not decode, except those of the connection. Any of them makes the context unreadable.
     pub(crate) problems: Vec<Problem>,
     /// Fields of the connection (`env`, `secret_ref`) that do not decode. Any of them makes a class's context unreadable.
@@ -81,6 +83,7 @@ impl OperatorContext {
     pub fn decode(value: &Value) -> Result<Self, DecodeError> {
         let mut context = Self {
             key: Meta::decode(value, Scope::Namespaced)?.key,
+            has_stray_demand: super::meta::requires_authentication(value),
             ..Self::default()
         };
         ((), context.problems) = Field::root(value, "spec").collect(|spec| {

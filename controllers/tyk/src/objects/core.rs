@@ -100,6 +100,8 @@ pub struct Namespace {
     pub key: Key,
     /// Labels.
     pub labels: BTreeMap<String, String>,
+    /// It carries the demand for authentication, which has no effect here.
+    pub(crate) has_stray_demand: bool,
 }
 
 /// HTTP needs TCP; a Service may have one port of each protocol under one name.
@@ -243,6 +245,10 @@ impl Namespace {
         let key = Meta::decode(value, Scope::Cluster)?.key;
         let mut labels = read_labels(value);
         labels.insert("kubernetes.io/metadata.name".to_owned(), key.name.clone());
-        Ok(Self { key, labels })
+        Ok(Self {
+            key,
+            labels,
+            has_stray_demand: super::requires_authentication(value),
+        })
     }
 }

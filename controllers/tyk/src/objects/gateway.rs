@@ -16,7 +16,7 @@ use super::{
     reported::{read_tyk_port, was_served},
     text::parse_hostname,
 };
-use crate::installation::markers::{ALLOW_ACME, ALLOW_PAUSE};
+use crate::installation::markers::{ALLOW_ACME, ALLOW_ANONYMOUS, ALLOW_PAUSE};
 
 /// A Gateway of any class.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -31,6 +31,8 @@ pub struct Gateway {
     pub(crate) requires_authentication: bool,
     /// The Gateway has the annotation [`ALLOW_ACME`].
     pub(crate) allows_acme: bool,
+    /// The Gateway has the annotation [`ALLOW_ANONYMOUS`].
+    pub(crate) allows_anonymous: bool,
     /// spec.gatewayClassName
     pub class: String,
     /// spec.listeners
@@ -119,6 +121,7 @@ impl Gateway {
             allows_pause: has_annotation(value, ALLOW_PAUSE),
             requires_authentication: requires_authentication(value),
             allows_acme: has_annotation(value, ALLOW_ACME),
+            allows_anonymous: has_annotation(value, ALLOW_ANONYMOUS),
             infrastructure: Infrastructure::read(value),
             readiness: ReportedReadiness::read(value),
             problems,
@@ -146,6 +149,7 @@ impl Gateway {
             allows_pause: false,
             requires_authentication: false,
             allows_acme: false,
+            allows_anonymous: false,
             class: spec.field("gatewayClassName").decode(),
             listeners,
             parameters: parameters.map(ParametersRef::reduce),

@@ -6,6 +6,7 @@ use super::{
     DecodeError, GATEWAY_GROUP, Key, Meta, Problem, Scope,
     field::{Field, non_empty},
     gateway::Listener,
+    meta::requires_authentication,
 };
 
 /// A ListenerSet of any Gateway.
@@ -18,6 +19,8 @@ pub struct ListenerSet {
     pub(crate) listeners: Vec<Listener>,
     /// Fields that do not decode, except those of a listener.
     pub(crate) problems: Vec<Problem>,
+    /// It carries the demand for authentication, which has no effect here.
+    pub(crate) has_stray_demand: bool,
 }
 
 impl ListenerSet {
@@ -33,6 +36,7 @@ impl ListenerSet {
             gateway,
             listeners,
             problems,
+            has_stray_demand: requires_authentication(value),
         })
     }
 }

@@ -294,7 +294,7 @@ fn is_like_demand(name: &str) -> bool {
 
 /// Whether an object demands authentication. A slip must not lift the demand, so only the value `false` declines it, and a
 /// similar name or a label counts too.
-pub(super) fn requires_authentication(object: &Value) -> bool {
+pub fn requires_authentication(object: &Value) -> bool {
     let maps = ["/metadata/annotations", "/metadata/labels"].into_iter();
     let mut entries = maps.filter_map(|at| object.pointer(at)?.as_object()).flatten();
     entries.any(|(name, value)| *value != "false" && is_like_demand(name))

@@ -42,6 +42,7 @@ pub use definition::TykOasApiDefinition;
 pub use gateway::Gateway;
 pub use grant::ReferenceGrant;
 pub use listener_set::ListenerSet;
+pub use meta::requires_authentication;
 pub use meta::{GATEWAY_GROUP, Key, KeyKind, KeyParts, Meta, Scope};
 pub(crate) use problem::Quoted;
 pub use problem::{DecodeError, Problem};

@@ -157,6 +157,16 @@ pub struct Match {
     pub refinement: Option<Arc<Refinement>>,
 }
 
+impl Match {
+    /// Ranks the matches of one path: a regular expression, a method, the number of headers, the number of query parameters.
+    /// The greater one comes first.
+    pub(crate) fn specificity(&self) -> (bool, bool, usize, usize) {
+        let counts = |one: &Refinement| (one.regex.is_some(), one.headers.len(), one.query.len());
+        let (is_regex, headers, query) = self.refinement.as_deref().map(counts).unwrap_or_default();
+        (is_regex, self.method.is_some(), headers, query)
+    }
+}
+
 /// The conditions of a match besides its path prefix and method.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Refinement {

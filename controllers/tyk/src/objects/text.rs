@@ -28,7 +28,7 @@ pub fn token(text: &str) -> Option<&'static str> {
 }
 
 /// Checks that a text is safe anywhere in a document.
-pub(super) fn check_safe(text: &str) -> Result<&str, String> {
+pub(crate) fn check_safe(text: &str) -> Result<&str, String> {
     if let Some(token) = token(text) {
         return Err(format!(
             "must not hold {token:?}, which Tyk replaces by a value of its own"
@@ -84,7 +84,7 @@ pub(crate) fn is_object_name(text: &str) -> bool {
 }
 
 /// A second line of one of these headers would change where a message ends or where it goes.
-pub(super) const FRAMING: [&str; 7] = [
+pub(crate) const FRAMING: [&str; 7] = [
     "Connection",
     "Content-Length",
     "Host",
@@ -95,7 +95,7 @@ pub(super) const FRAMING: [&str; 7] = [
 ];
 
 /// Returns the canonical spelling of a header name (`X-Request-Id`), as in Go's `net/http`; `None` for an invalid name.
-pub(super) fn header_name(text: &str) -> Option<String> {
+pub(crate) fn header_name(text: &str) -> Option<String> {
     if !(1..=256).contains(&text.len()) {
         return None;
     }

@@ -7,7 +7,7 @@ use super::{
         EVERY_PATH, EVERY_PATH_TEMPLATE, EXTENSION, OasApi, REQUEST_HEADERS, RESPONSE_HEADERS, Refusal,
         certificate_id, identity, object,
     },
-    base, challenge,
+    base, challenge, forms,
     middleware::{self, Middleware, override_forbidden, override_unreachable, transform},
     observe, role, upstream,
 };
@@ -54,6 +54,9 @@ pub fn translate(plan: &ApiPlan) -> Result<OasApi, Refusal> {
     if let Some(root) = document.as_object_mut() {
         if let Some(ranked) = &plan.ranked {
             role::apply_role(root, plan, ranked, &id)?;
+        }
+        forms::refuse_damaged_forms(object(root, EXTENSION)?, plan)?;
+        if plan.ranked.is_some() {
             remove_idle_operations(root);
         }
         challenge::apply_challenges(object(root, EXTENSION)?, plan)?;

@@ -24,6 +24,7 @@ mod closed_copy;
 mod cors;
 mod edit;
 mod entrance;
+mod forms;
 mod grpc;
 mod middleware;
 mod mirror;

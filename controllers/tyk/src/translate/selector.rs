@@ -49,7 +49,7 @@ pub(super) fn apply_selector(
         enable_variables(extension)?;
     }
     let mark = name_mark(plan);
-    for method in Method::ALL {
+    for method in selector.list_rewritten(&plan.path) {
         let rewrite = build_rewrite(selector, &mark, method);
         find_operation(extension, method)?.insert("urlRewrite".to_owned(), rewrite);
     }

@@ -27,24 +27,36 @@ pub(super) fn match_variable(name: &str, pattern: &str) -> Value {
     json!({"in": "requestContext", "name": name, "pattern": pattern})
 }
 
+fn match_never() -> Value {
+    match_variable("never", "a^")
+}
+
+/// Builds a trigger that fires if all rules hold.
+pub(super) fn build_trigger(mut rules: Vec<Value>, target: &str) -> Value {
+    // Tyk shows the rules in this order.
+    rules.sort_by_cached_key(|rule| ["in", "name"].map(|key| rule.get(key).map(Value::to_string)));
+    json!({"condition": "all", "rules": rules, "rewriteTo": target})
+}
+
+/// Whether a trigger only captures values. Its position is a part of their names.
+pub(super) fn is_capturing(trigger: &Value) -> bool {
+    let rules = trigger.get("rules").and_then(Value::as_array);
+    rules.is_some_and(|rules| rules.contains(&match_never()))
+}
+
 /// Builds a `urlRewrite` to the target of the first entry whose checks all hold, or else to `fallback`.
 pub(super) fn build_rewrite(pattern: &str, entries: &[(&[RequestCheck], String)], fallback: &str) -> Value {
-    let trigger = |mut rules: Vec<Value>, target: &str| {
-        // Tyk shows the rules in this order.
-        rules.sort_by_cached_key(|rule| ["in", "name"].map(|key| rule.get(key).map(Value::to_string)));
-        json!({"condition": "all", "rules": rules, "rewriteTo": target})
-    };
     let mut captures = Captures::default();
     let mut deciding = Vec::new();
     for (checks, target) in entries {
         let rules = checks.iter().map(|check| captures.build_rule(check));
-        deciding.push(trigger(rules.collect(), target));
+        deciding.push(build_trigger(rules.collect(), target));
     }
     let count = captures.0.last().map_or(0, |(part, _)| part + 1);
     let capturing = CAPTURED.iter().enumerate().take(count).map(|(index, part)| {
         let names = captures.0.iter().filter(|(other, _)| *other == index);
         let rules = names.map(|(_, name)| json!({"in": part, "name": name, "pattern": "(?s)^.*$"}));
-        trigger(rules.chain([match_variable("never", "a^")]).collect(), fallback)
+        build_trigger(rules.chain([match_never()]).collect(), fallback)
     });
     let triggers: Vec<Value> = capturing.chain(deciding).collect();
     json!({"enabled": true, "pattern": pattern, "rewriteTo": fallback, "triggers": triggers})
@@ -72,6 +84,7 @@ impl<'a> Captures<'a> {
             RequestCheck::Header(one) if check.needs_variables() => {
                 ("headers_Host".to_owned(), match_value(one))
             }
+            RequestCheck::Hosts(hosts) => ("headers_Host".to_owned(), match_hosts(hosts)),
             RequestCheck::Header(one) => (self.capture(HEADER, &one.name), match_value(one)),
             RequestCheck::Query(one) => (self.capture(QUERY, &one.name), match_value(one)),
             RequestCheck::Origin(origins) => (self.capture(HEADER, "Origin"), match_origins(origins)),
@@ -86,6 +99,15 @@ impl<'a> Captures<'a> {
         };
         match_variable(&name, &pattern)
     }
+}
+
+/// Matches every spelling of the hosts that Tyk may route.
+fn match_hosts(hosts: &[String]) -> String {
+    let each: Vec<String> = hosts
+        .iter()
+        .map(|host| escape(host).replace(r"\*", ".+"))
+        .collect();
+    format!(r"(?i)^(?:{})\.?(?::.*)?$", each.join("|"))
 }
 
 fn match_origins(origins: &[String]) -> String {

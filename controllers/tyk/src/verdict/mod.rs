@@ -21,7 +21,7 @@ use reconcile_kit::Condition;
 use sha2::{Digest as _, Sha256};
 
 use crate::objects::{
-    AuthenticationFilter, Key,
+    AuthenticationFilter, Key, KeyKind,
     core::Certificate,
     document::Document,
     hex,
@@ -487,6 +487,13 @@ pub struct ApiPlan {
 }
 
 impl ApiPlan {
+    /// Whether Tyk parses forms for the claims that the API passes on, so that a rewrite must refuse those without a length.
+    pub(crate) fn refuses_damaged_forms(&self) -> bool {
+        self.route.kind != KeyKind::GrpcRoute
+            && !self.targets.is_empty()
+            && self.base.as_ref().is_some_and(|base| base.document.has_claims())
+    }
+
     /// Returns the certificate that this API shows to its targets.
     pub fn find_client_certificate(&self) -> Option<&CertificateUse> {
         match &self.ranked.as_ref()?.role {

@@ -363,11 +363,34 @@ pub struct Selector {
 }
 
 impl Selector {
+    /// Lists the methods that need a rewrite at this path. The others all go to the default branch, which the dispatcher takes
+    /// for a request as it came. Each rewrite costs Tyk a seventh of a plain API.
+    pub(crate) fn list_rewritten(&self, path: &str) -> Vec<Method> {
+        // The dispatcher takes a path that begins with `/rw-` for a rewritten one.
+        let is_distinct = path != "/" && !path.starts_with("/rw-");
+        let default = self
+            .find_default()
+            .filter(|branch| is_distinct && branch.scopes == Scopes::None);
+        let mut methods = Method::ALL.to_vec();
+        methods.retain(|method| {
+            let first = self
+                .branches
+                .iter()
+                .find(|branch| branch.method.is_none_or(|only| only == *method));
+            default.is_none() || first != default
+        });
+        methods
+    }
+
     /// Returns the branch for methods outside OpenAPI, for which Tyk tests no condition. They must not step around a rule
     /// for some paths, which may have stronger authentication. A client can leave out a header or a parameter anyway.
     pub fn find_default(&self) -> Option<&Branch> {
-        let is_about_path =
-            |check: &RequestCheck| matches!(check, RequestCheck::Path(..) | RequestCheck::PathRegex(_));
+        let is_about_path = |check: &RequestCheck| {
+            matches!(
+                check,
+                RequestCheck::Path(..) | RequestCheck::PathRegex(_) | RequestCheck::Hosts(_)
+            )
+        };
         let mut branches = self.branches.iter().filter(|branch| branch.method.is_none());
         branches
             .find(|branch| branch.checks.is_empty() || branch.checks.iter().any(is_about_path))
@@ -434,6 +457,8 @@ pub enum RequestCheck {
     Header(ValueMatch),
     /// The first value of a query parameter.
     Query(ValueMatch),
+    /// The request is for one of these hostnames, which may be wildcards.
+    Hosts(Vec<String>),
     /// The header `Origin` is one of these origins.
     Origin(Vec<String>),
     /// The header `Access-Control-Request-Method` names this method, or any method.
@@ -446,7 +471,7 @@ impl RequestCheck {
     /// Whether the check needs Tyk's context variables. Tyk parses a form body for them, and does not always restore it.
     pub fn needs_variables(&self) -> bool {
         match self {
-            Self::Path(..) | Self::PathRegex(_) | Self::SliceBelow(_) => true,
+            Self::Path(..) | Self::PathRegex(_) | Self::Hosts(_) | Self::SliceBelow(_) => true,
             Self::Header(one) => one.name == "Host",
             Self::Query(_) | Self::Origin(_) | Self::Preflight(_) => false,
         }
@@ -465,7 +490,9 @@ impl RequestCheck {
             Self::PathRegex(regex) => FRAME + escaped(regex) + MAX_GROWTH,
             Self::Header(one) => value(one),
             Self::Query(one) => 2 * value(one),
-            Self::Origin(origins) => FRAME + origins.iter().map(|origin| escaped(origin)).sum::<usize>(),
+            Self::Origin(names) | Self::Hosts(names) => {
+                FRAME + names.iter().map(|name| escaped(name)).sum::<usize>()
+            }
             Self::Preflight(_) | Self::SliceBelow(_) => FRAME,
         }
     }

@@ -1,5 +1,6 @@
 //! `routewright check`: runs the checks before or after an installation, and prints them by section.
 
+mod closures;
 mod cluster;
 mod connections;
 mod definitions;
@@ -177,7 +178,11 @@ pub fn run_checks(snapshot: &Snapshot, cluster: String, scope: CheckScope<'_>) -
         ("Tyk", connections::check_tyk(snapshot, scope.allows_probes)),
         (
             "Routes",
-            definitions::check_definitions(snapshot, installations, namespace),
+            Vec::from_iter(
+                definitions::check_definitions(snapshot, installations, namespace)
+                    .into_iter()
+                    .chain(closures::check_closures(snapshot, namespace)),
+            ),
         ),
         (
             "Production",

@@ -210,6 +210,8 @@ const ROUTE_STEPS: &[StepRow] = &[
     ("EnvironmentUnresolved", "", Symptom, CLASS),
     ("NotAllowedByListeners", "", Plain, "Admit this namespace in allowedRoutes of the Gateway's listener, or ask the Gateway's owner to."),
     ("NoMatchingListenerHostname", "", Edit, "Use a hostname that a listener of the Gateway covers."),
+    ("UnsupportedValue", "meant to be open", Edit, OPEN_RULE),
+    ("UnsupportedValue", "allow-anonymous", Edit, "Name another AuthenticationFilter, or ask the Gateway's owner for the annotation that the message names."),
     ("UnsupportedValue", "require-authentication", Edit, "Name an AuthenticationFilter in each rule that the message lists, or attach a TykOasApiDefinition with authentication."),
     ("UnsupportedValue", "does not exist; create it", Symptom, "Create the AuthenticationFilter that the message names."),
     ("UnsupportedValue", "tyk.policies.enabled", Plain, "Set tyk.policies.enabled of the chart."),
@@ -217,6 +219,7 @@ const ROUTE_STEPS: &[StepRow] = &[
     ("FilterNotFound", "tyk.policies.enabled", Plain, "Set tyk.policies.enabled of the chart."),
     ("FilterNotFound", "", Plain, "Create the AuthenticationFilter in the route's namespace, or correct its name in the route."),
     ("InvalidFilter", "", Plain, "Correct the field of the AuthenticationFilter that the message names."),
+    ("Bypassed", "", Plain, OPEN_RULE),
     ("Outranked", "", Plain, "Delete the route that PartiallyInvalid names, or protect the path there."),
     ("PathsClosed", "", Symptom, "Remove the fault that the route's condition Accepted names, or end its pause."),
     ("UnsupportedValue", "enable the extension", Edit, "Remove the field that the message names, or add its extension to the chart value tyk.extensions."),
@@ -243,7 +246,23 @@ const ROUTE_STEPS: &[StepRow] = &[
 ];
 
 #[rustfmt::skip]
-const FILTER_STEPS: &[StepRow] = &[("InvalidFilter", "", Edit, FIELD)];
+const OPEN_RULE: &str =
+    "Give the open rule that the message names an AuthenticationFilter. If it is meant to be open, name one with anonymous: {}.";
+const PROVIDER: &str =
+    "Correct spec.jwt.jwksURI, or let Tyk's Pods reach the provider. Tyk tries again within a minute.";
+
+#[rustfmt::skip]
+const FILTER_STEPS: &[StepRow] = &[
+    ("InvalidFilter", "", Edit, FIELD),
+    ("UnknownHost", "", Edit, PROVIDER),
+    ("Unreachable", "", Edit, PROVIDER),
+    ("TimedOut", "", Edit, PROVIDER),
+    ("ErrorAnswer", "", Edit, PROVIDER),
+    ("UntrustedCertificate", "", Plain, "Give Tyk the provider's CA: by spec.managed.caConfigMapName, or by SSL_CERT_DIR for a Tyk of your own."),
+    ("UnreadableKeys", "", Edit, "Set spec.jwt.jwksURI to jwks_uri of the provider, and remove keys on the curves Ed448 and secp256k1 there."),
+    ("NoKeys", "", Edit, "Set spec.jwt.jwksURI to jwks_uri of the provider, and signingMethod to the kind of its keys."),
+    ("NotChecked", "", Symptom, "Repair the connection to Tyk."),
+];
 
 #[rustfmt::skip]
 const POLICY_STEPS: &[StepRow] = &[

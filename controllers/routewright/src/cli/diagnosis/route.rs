@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use routewright_tyk::{annotation::RecordedIds, installation::markers, objects::Key};
+use routewright_tyk::{
+    access::key_sets::KEYS_AVAILABLE, annotation::RecordedIds, installation::markers, objects::Key,
+};
 use serde_json::Value;
 
 use super::{
@@ -62,6 +64,7 @@ pub(super) fn walk_route<'a>(chain: &mut Chain<'a>, route: &'a Value, content: C
         add_documents(chain, route, class);
     }
     add_demands(chain, route, &entrances);
+    add_key_faults(chain, route);
     let namespace = route.text("metadata.namespace");
     let is_used =
         |backend: &&Value| backend.text_or("kind", "Service") == "Service" && *backend.at("weight") != 0;
@@ -105,6 +108,34 @@ fn add_demands(chain: &mut Chain<'_>, route: &Value, entrances: &[Entrance<'_>])
             kind @ ("closed" | "dropped") => Link::ok(subject, format!("is {kind}")),
             _ => Link::ok(subject, format!("demands {}", rule.demands)),
         });
+    }
+}
+
+/// Adds the filters of the route whose keys Tyk cannot use. The route's own status does not show that.
+fn add_key_faults(chain: &mut Chain<'_>, route: &Value) {
+    let filters = route
+        .items("spec.rules")
+        .iter()
+        .flat_map(|rule| rule.items("filters"));
+    let references = filters.map(|filter| filter.at("extensionRef"));
+    let named =
+        references.filter(|one| one.text("kind") == kinds::FILTER.name && is_object_name(one.text("name")));
+    let keys: BTreeSet<Key> = named
+        .map(|one| Key::new(route.text("metadata.namespace"), one.text("name")))
+        .collect();
+    for key in keys {
+        let Ok(filter) = chain.snapshot.get(kinds::FILTER, &key) else {
+            continue;
+        };
+        let condition = find_condition(filter.items("status.conditions"), KEYS_AVAILABLE);
+        if let Some(fault) = condition.filter(|found| found.text("status") == "False") {
+            chain.extend(explain_conditions(
+                &filter.title(),
+                kinds::FILTER.name,
+                filter,
+                std::slice::from_ref(fault),
+            ));
+        }
     }
 }
 

@@ -27,7 +27,7 @@ use routewright_tyk::{
     },
     controllers::httproute::format_parent_ref,
     installation::extension::Extension,
-    model::{Model, judge_filter},
+    model::{Model, judge_filter, warn_of_filter},
     objects::{Event, Key, KeyKind, Kind, Object, route::ParentRef},
     translate::{translate, translate_port},
     verdict::{Notice, ParentVerdict, PortDemand, RouteVerdict},
@@ -223,6 +223,7 @@ impl Answer {
                 }),
                 Object::AuthenticationFilter(filter) if settings.has_policies => {
                     self.rejected |= !filter.problems.is_empty();
+                    self.record_notices(*kind, key, warn_of_filter(filter).as_slice());
                     Some(json!({"conditions": format_conditions([&judge_filter(filter)], generation)}))
                 }
                 _ => continue,

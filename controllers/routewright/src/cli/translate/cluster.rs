@@ -13,16 +13,20 @@ use crate::cli::{
 
 /// The input of a translation.
 #[derive(Debug, Default)]
-pub(super) struct ClusterInput {
-    pub(super) objects: Vec<Found>,
+pub(in crate::cli) struct ClusterInput {
+    pub(in crate::cli) objects: Vec<Found>,
     /// The parts that could not be read.
-    pub(super) unseen: Vec<String>,
+    pub(in crate::cli) unseen: Vec<String>,
     /// The settings of the only installation for Tyk.
-    pub(super) settings: Option<Settings>,
+    pub(in crate::cli) settings: Option<Settings>,
 }
 
 /// Reads the routes and buckets of a namespace, or of all if the name is empty, with everything that they can refer to.
-pub(super) fn gather_input(snapshot: &Snapshot, namespace: &str, manifests: &[Found]) -> ClusterInput {
+pub(in crate::cli) fn gather_input(
+    snapshot: &Snapshot,
+    namespace: &str,
+    manifests: &[Found],
+) -> ClusterInput {
     let mut input = ClusterInput {
         settings: read_settings(snapshot),
         ..ClusterInput::default()

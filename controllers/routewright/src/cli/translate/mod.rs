@@ -4,7 +4,7 @@
 mod access;
 pub mod answer;
 mod buckets;
-mod cluster;
+pub(super) mod cluster;
 mod encoding;
 mod gateway_apis;
 pub mod input;

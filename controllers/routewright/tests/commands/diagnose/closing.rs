@@ -110,3 +110,38 @@ async fn check_lists_each_route_that_an_upgrade_closes_and_still_passes() {
         assert_eq!(is_conditional, reason == "MayClose", "{link}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn check_lists_the_open_rule_that_a_demand_closes() {
+    let terminal = Terminal::new().await;
+    add_front(&terminal, "v1.36.3").await;
+    accept_platform(&terminal);
+    let filter = json!({"apiVersion": "routewright.dev/v1alpha1", "kind": "AuthenticationFilter",
+        "metadata": {"namespace": "shop", "name": "keys"}, "spec": {"apiKey": {}}});
+    terminal.server.create(filter);
+    let reference = json!({"group": "routewright.dev", "kind": "AuthenticationFilter", "name": "keys"});
+    let backends = json!([{"name": "web", "port": 80}]);
+    let protected = json!({"hostnames": null, "rules": [{"matches": [{"path": {"value": "/admin"}}], "backendRefs": backends,
+        "filters": [{"type": "ExtensionRef", "extensionRef": reference}]}]});
+    let open = json!({"hostnames": ["shop.test"], "rules": [{"backendRefs": backends}]});
+    for (number, spec) in [protected, open].into_iter().enumerate() {
+        add_route(&terminal, number, condition("Accepted", "True", "Accepted", ""));
+        terminal
+            .server
+            .edit("HTTPRoute", "shop", &format!("r{number}"), json!({"spec": spec}));
+    }
+    let printed = terminal.run("check --pre --no-probe -o json").await;
+    assert!(!printed.has(0, &[]).json().to_string().contains("WouldClose"));
+
+    let demand = json!({"metadata": {"annotations": {"routewright.dev/require-authentication": "true"}}});
+    terminal.server.edit("HTTPRoute", "shop", "r0", demand);
+    let printed = terminal.run("check --pre --no-probe -o json").await;
+    printed.has(
+        0,
+        &[
+            "HTTPRoute shop/r1",
+            "WouldClose",
+            "would get requests that HTTPRoute shop/r0 protects",
+        ],
+    );
+}

@@ -149,10 +149,17 @@ fn find_rule<'a>(
         .map(|(_, rule)| rule)
 }
 
-struct Dice(TestRng);
+pub(super) struct Dice(TestRng);
 
 impl Dice {
-    fn pick<T: Copy>(&mut self, options: &[T]) -> T {
+    pub(super) fn new(seed: u64) -> Self {
+        Self(TestRng::from_seed(
+            RngAlgorithm::ChaCha,
+            &seed.to_le_bytes().repeat(4),
+        ))
+    }
+
+    pub(super) fn pick<T: Copy>(&mut self, options: &[T]) -> T {
         options[self.0.random_range(0..options.len())]
     }
 

@@ -10,6 +10,7 @@ use crate::{
     model::{
         common::hostname,
         precedence::{
+            bypasses::Bypasses,
             claims::Claim,
             decision_lists::Contribution,
             route_kinds::{Bid, Rivals},
@@ -86,6 +87,8 @@ pub(in crate::model) struct ClassFacts {
     pub(in crate::model) ignores_entries: bool,
     /// That context asks that served generations stay accepted during a fault. It need not be valid.
     pub(in crate::model) keeps_accepted: bool,
+    /// The class or its context, if that carries the demand for authentication.
+    pub(in crate::model) stray_demand: Option<String>,
     /// Each Gateway gets its own Tyk with these settings. The class itself then has no connection.
     pub(in crate::model) managed: Option<Arc<ManagedSettings>>,
 }
@@ -129,6 +132,10 @@ pub(in crate::model) struct GatewayFacts {
     pub(in crate::model) requires_authentication: bool,
     /// ACME challenges are exempt from that demand, and from the Gateway's definition.
     pub(in crate::model) allows_acme: bool,
+    /// A rule that is open on purpose meets that demand.
+    pub(in crate::model) allows_anonymous: bool,
+    /// The class or context that carries the demand, where it has no effect.
+    pub(in crate::model) stray_demand: Option<String>,
     /// The certificate for backends that speak TLS.
     pub(in crate::model) client_certificate: Option<Arc<CertificateUse>>,
     /// The Gateway's own listeners, then those of its ListenerSets.
@@ -302,4 +309,5 @@ pub(in crate::model) struct Answers {
     pub(in crate::model) definitions: BTreeMap<Key, DefinitionVerdict>,
     pub(in crate::model) policies: BTreeMap<Key, PolicyVerdict>,
     pub(in crate::model) rivals: Rivals,
+    pub(in crate::model) bypasses: Bypasses,
 }

@@ -11,6 +11,7 @@ use super::{
 use crate::{
     Settings,
     installation::extension::Extension,
+    model::precedence::bypasses::Closure,
     objects::{
         AuthenticationFilter, BackendTlsPolicy, ConfigMap, EndpointSlice, HttpRoute, Key, Kind, ListenerSet,
         Namespace, OperatorContext, ReferenceGrant, Secret, Service, TykOasApiDefinition,
@@ -96,6 +97,13 @@ impl<'a> View<'a> {
     /// Returns the route of the other kind that a parent loses to. Not recorded: settling names the routes to draft again.
     pub(in crate::model) fn rival(&self, gateway: &Key, route: &Key, parent: usize) -> Option<&'a Key> {
         self.answers.rivals.find_winner(gateway, route, parent)
+    }
+
+    /// Lists the requests that a route must close. Not recorded: settling names the routes to draft again.
+    pub(in crate::model) fn closures(&self, route: &Key, gateway: &Key) -> Vec<&'a Closure> {
+        let mut closures = self.answers.bypasses.list_closures(route);
+        closures.retain(|closure| closure.open.gateway == *gateway);
+        closures
     }
 
     pub(in crate::model) fn slices(&self, service: &Key) -> impl Iterator<Item = &'a EndpointSlice> {

@@ -134,8 +134,17 @@ fn resolve_context(
         context: None,
         ignores_entries: false,
         keeps_accepted: find_unchecked(view, class).is_some_and(|context| context.keeps_accepted),
+        stray_demand: find_stray_demand(view, class),
         managed: None,
     }
+}
+
+fn find_stray_demand(view: &View<'_>, class: &GatewayClass) -> Option<String> {
+    if class.has_stray_demand {
+        return Some(format!("GatewayClass {}", class.meta.key.name));
+    }
+    let context = find_unchecked(view, class).filter(|context| context.has_stray_demand)?;
+    Some(format!("OperatorContext {}", context.key))
 }
 
 /// Resolves `spec.dataPlanes` of a class's context, and adds the contexts and ports that cannot be used to `faults`.

@@ -105,6 +105,10 @@ pub(in crate::model) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &Cla
             allows_pause: gateway.allows_pause,
             requires_authentication: gateway.requires_authentication,
             allows_acme: gateway.allows_acme,
+            allows_anonymous: gateway.allows_anonymous,
+            stray_demand: (own.filter(|own| own.has_stray_demand))
+                .map(|own| format!("OperatorContext {}", own.key))
+                .or_else(|| class.stray_demand.clone()),
             client_certificate,
             listeners: facts,
         },

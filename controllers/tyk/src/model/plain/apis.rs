@@ -10,19 +10,27 @@ use crate::{
     model::{
         common::hostname,
         engine::facts::GatewayFacts,
-        precedence::claims::{ApiAddress, Claim},
+        precedence::{
+            bypasses::Closure,
+            claims::{ApiAddress, Claim},
+            presences::{Presence, RuleMatch},
+        },
         route::{
             backend::Resolved,
             closed_rules::Closing,
             draft::{DraftGateway, build_claimant, certificates},
             parent::{DraftParent, Parents, attached_parents},
+            presence::{build_presence, describe_match},
             protection::Protection,
             redirect::Entrances,
             size::RouteSize,
             weights,
         },
     },
-    objects::{HttpRoute, Key},
+    objects::{
+        HttpRoute, Key,
+        route::{Match, Method},
+    },
     translate::identity_of,
     verdict::{ApiPlan, Spared, Standby, Target, UnplannedLeaf},
 };
@@ -33,6 +41,7 @@ pub(in crate::model) struct PlainPlanner<'a, 'g> {
     pub(in crate::model) gateway: &'g GatewayFacts,
     pub(in crate::model) parents: &'a [DraftParent],
     pub(in crate::model) resolved: &'a [Vec<Resolved>],
+    pub(in crate::model) closures: Vec<&'a Closure>,
 }
 
 impl<'a> PlainPlanner<'a, '_> {
@@ -70,6 +79,78 @@ impl<'a> PlainPlanner<'a, '_> {
         }
     }
 
+    /// Whether a closure concerns the API of a host and path. One API serves a path, so all of it answers 500.
+    fn is_closed(&self, host: Option<&str>, path: &str) -> bool {
+        self.closures.iter().any(|closure| {
+            let (rule, at) = closure.open.position;
+            let open = self.route.rules.get(rule).and_then(|rule| rule.matches.get(at));
+            closure.open.host.as_deref() == host && open.is_some_and(|open| open.path == path)
+        })
+    }
+
+    fn describe_matches(&self, rules: &Rules<'_>, protection: &Protection<'_>) -> Arc<[RuleMatch]> {
+        let mut matches = Vec::new();
+        for (path, group) in &rules.groups {
+            let whole = Match {
+                path: (*path).to_owned(),
+                ..Match::default()
+            };
+            for index in group.rules.iter().copied() {
+                let served = self
+                    .route
+                    .rules
+                    .get(index)
+                    .filter(|_| rules.served.contains(&index));
+                let own = served
+                    .into_iter()
+                    .flat_map(|rule| rule.matches.iter().enumerate());
+                let own = own.filter(|(_, one)| one.path == *path);
+                matches.extend(
+                    own.map(|(at, one)| describe_match(self.route, protection, (index, at), one, true)),
+                );
+                if served.is_none() {
+                    matches.push(describe_match(self.route, protection, (index, 0), &whole, false));
+                }
+            }
+            // The API also takes the other methods, and answers 404.
+            if group.operations.len() < Method::ALL.len() {
+                matches.push(describe_match(
+                    self.route,
+                    protection,
+                    (usize::MAX, 0),
+                    &whole,
+                    false,
+                ));
+            }
+        }
+        matches.into()
+    }
+
+    fn list_presences(
+        &self,
+        hosts: &[(&Option<String>, Parents)],
+        matches: &Arc<[RuleMatch]>,
+    ) -> Vec<Arc<Presence>> {
+        let attached =
+            attached_parents(self.parents, &self.gateway.key).flat_map(|(_, parent)| &parent.listeners);
+        let listeners = attached.filter_map(|index| self.gateway.listeners.get(*index));
+        let entrance = listeners
+            .map(|one| (one.secure, one.port))
+            .min()
+            .unwrap_or_default();
+        let presences = hosts.iter().map(|(host, parents)| Presence {
+            entrance,
+            ..build_presence(
+                self.route,
+                self.gateway,
+                host.as_deref(),
+                Arc::clone(parents),
+                matches,
+            )
+        });
+        presences.map(Arc::new).collect()
+    }
+
     /// Lists the APIs of a path that may have been written earlier, and must stay while the connection is missing.
     fn list_unplanned(
         &self,
@@ -85,7 +166,10 @@ impl<'a> PlainPlanner<'a, '_> {
                 port: None,
                 host: (*host).clone(),
                 path: path.to_owned(),
-                spared: spared.cloned(),
+                spared: self
+                    .is_closed(host.as_deref(), path)
+                    .then_some(Spared::Nothing)
+                    .or_else(|| spared.cloned()),
             };
             draft.unplanned.push((Arc::clone(parents), leaf.id.clone(), None));
             draft.leaves.push((leaf, Arc::clone(parents)));
@@ -99,9 +183,10 @@ impl<'a> PlainPlanner<'a, '_> {
     ) -> DraftGateway {
         let Self { route, gateway, .. } = *self;
         let mut draft = DraftGateway::default();
+        let hosts = list_hosts(self.parents, &gateway.key);
+        draft.presences = self.list_presences(&hosts, &self.describe_matches(&rules, protection));
         let Rules { groups, dropped, .. } = rules;
         draft.dropped = dropped;
-        let hosts = list_hosts(self.parents, &gateway.key);
         let listeners: BTreeSet<usize> = attached_parents(self.parents, &gateway.key)
             .flat_map(|(_, parent)| parent.listeners.iter().copied())
             .collect();
@@ -148,6 +233,9 @@ impl<'a> PlainPlanner<'a, '_> {
                 plan.host = (*host).clone();
                 let own = host.as_ref().and_then(|host| certificates.get(host));
                 plan.certificates = own.cloned().unwrap_or_default();
+                if self.is_closed(host.as_deref(), path) {
+                    plan = Standby::of(&plan, Spared::Nothing).plan;
+                }
                 let place = Arc::new(ApiAddress {
                     site: Arc::clone(site),
                     host: host.as_deref().map(Into::into),
@@ -160,24 +248,27 @@ impl<'a> PlainPlanner<'a, '_> {
             }
             draft.rules.insert(plan.path, group.rules.clone());
         }
-        add_standbys(&mut draft, protection);
+        self.add_standbys(&mut draft, protection);
         draft
             .plans
             .sort_by(|(a, ..), (b, ..)| (&a.host, &a.path).cmp(&(&b.host, &b.path)));
         draft
     }
-}
 
-/// Plans a standby for each API of a draft that may only be kept.
-fn add_standbys(draft: &mut DraftGateway, protection: &Protection<'_>) {
-    if draft.refusal.is_none() && draft.failed.is_empty() {
-        return;
-    }
-    for (plan, claim, parents) in &draft.plans {
-        let mut rules = draft.rules.get(&plan.path).into_iter().flatten();
-        if let Some(spared) = rules.find_map(|rule| protection.find_spared(*rule)) {
-            let standby = Standby::of(plan, spared.clone());
-            draft.standbys.push((standby, claim.clone(), Arc::clone(parents)));
+    /// Plans a standby for each API of a draft that may only be kept.
+    fn add_standbys(&self, draft: &mut DraftGateway, protection: &Protection<'_>) {
+        if draft.refusal.is_none() && draft.failed.is_empty() {
+            return;
+        }
+        for (plan, claim, parents) in &draft.plans {
+            let mut rules = draft.rules.get(&plan.path).into_iter().flatten();
+            let closed = self
+                .is_closed(plan.host.as_deref(), &plan.path)
+                .then_some(&Spared::Nothing);
+            if let Some(spared) = closed.or_else(|| rules.find_map(|rule| protection.find_spared(*rule))) {
+                let standby = Standby::of(plan, spared.clone());
+                draft.standbys.push((standby, claim.clone(), Arc::clone(parents)));
+            }
         }
     }
 }

@@ -119,7 +119,7 @@ pub(in crate::model) struct Rules<'a> {
     /// Index of the rule, and why: each text begins with a field path.
     pub(in crate::model) dropped: Vec<(usize, String)>,
     /// The indices of the rules that are not dropped by themselves.
-    served: BTreeSet<usize>,
+    pub(super) served: BTreeSet<usize>,
 }
 
 impl Rules<'_> {

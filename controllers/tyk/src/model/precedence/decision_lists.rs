@@ -75,6 +75,8 @@ pub(in crate::model) struct Contribution {
     pub(in crate::model) has_selector: bool,
     /// It is no match, and only offers the API with the literal name of its host.
     pub(in crate::model) is_server_name: bool,
+    /// It closes some requests of the match at `position`, and comes right before that. The number tells such closures apart.
+    pub(in crate::model) closure: Option<u8>,
     pub(in crate::model) pattern: Option<Box<PathPattern>>,
 }
 
@@ -100,8 +102,8 @@ impl Contribution {
         })
     }
 
-    fn age(&self) -> (&Claimant, (usize, usize)) {
-        (&self.claimant, self.position)
+    fn age(&self) -> (&Claimant, (usize, usize), u8) {
+        (&self.claimant, self.position, self.closure.unwrap_or(u8::MAX))
     }
 }
 
@@ -204,6 +206,7 @@ impl Decisions {
                     *copies <= GUARD_COPIES
                 } else {
                     !entry.contribution.is_conditional
+                        || entry.contribution.closure.is_some()
                         || load.try_add(&entry.contribution.branches, PLACE_LIMIT)
                 };
                 owners.extend((is_admitted && entry.contribution.has_selector).then(|| route.clone()));
@@ -417,9 +420,12 @@ fn narrow_branches(
             .for_each(|branch| branch.checks.retain(|check| *check != made));
     }
     // A regular expression already implies the path of its place.
-    let (is_regex, ..) = contribution.specificity;
-    if !own.encloses(place) && !is_regex {
+    if !own.encloses(place) && contribution.pattern.is_none() {
         for branch in &mut branches {
+            // Tyk takes one check of the path. A closure then covers its whole place.
+            branch
+                .checks
+                .retain(|check| !matches!(check, RequestCheck::PathRegex(_)));
             branch
                 .checks
                 .push(RequestCheck::Path(own.kind, own.path.to_string()));

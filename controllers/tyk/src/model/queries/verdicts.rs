@@ -1,6 +1,9 @@
 //! Read-only questions to the model: verdicts, missing objects, dependencies. Nothing is recomputed here.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use crate::{
     installation::extension::Extension,
@@ -13,7 +16,8 @@ use crate::{
     },
     objects::{AuthenticationFilter, GatewayClass, Key, Kind, class::ParametersRef},
     verdict::{
-        ClassVerdict, DefinitionVerdict, GatewayVerdict, ListenerSetVerdict, PolicyVerdict, RouteVerdict,
+        ClassVerdict, Connection, DefinitionVerdict, GatewayVerdict, ListenerSetVerdict, PolicyVerdict,
+        RouteVerdict,
     },
 };
 
@@ -104,6 +108,40 @@ impl Model {
     /// Returns an AuthenticationFilter. Its verdict follows from the object alone; see [`crate::model::judge_filter`].
     pub(crate) fn filter(&self, key: &Key) -> Option<&AuthenticationFilter> {
         self.store.filters.get(key)
+    }
+
+    /// Lists one connection to each Tyk that has APIs with a filter.
+    pub(crate) fn list_filter_connections(&self, filter: &Key) -> Vec<Arc<Connection>> {
+        let cell = Cell::new(CellKind::Object(Kind::AuthenticationFilter), filter);
+        let routes = self
+            .graph
+            .readers(&cell)
+            .filter_map(|reader| self.answers.routes.get(&reader.key));
+        let plans = routes.flat_map(|answer| &answer.verdict.apis);
+        let mut found = BTreeMap::new();
+        for plan in plans {
+            let used = plan.base.as_ref().and_then(|base| base.filter.as_deref());
+            if used.is_some_and(|used| used.meta.key == *filter) {
+                found.insert(plan.connection.tyk(), &plan.connection);
+            }
+        }
+        found.into_values().cloned().collect()
+    }
+
+    /// Lists the filters that the rules of a route name.
+    pub(crate) fn list_named_filters(&self, route: &Key) -> impl Iterator<Item = Key> {
+        let rules = self
+            .store
+            .routes
+            .get(route)
+            .into_iter()
+            .flat_map(|route| &route.rules);
+        rules.filter_map(|rule| {
+            Some(Key::new(
+                &route.namespace,
+                rule.filters.authentication.as_deref()?,
+            ))
+        })
     }
 
     pub(crate) fn list_filters(&self) -> impl Iterator<Item = &Key> {

@@ -57,6 +57,7 @@ fn build_contribution(site: &Arc<str>, host: &str, claimant: &Arc<Claimant>) -> 
         is_conditional: false,
         has_selector: false,
         is_server_name: false,
+        closure: None,
         pattern: None,
     }
 }

@@ -31,6 +31,8 @@ pub(in crate::model) struct Door<'a> {
     pub(in crate::model) reach: BTreeSet<Option<String>>,
     /// The hosts of valid listeners, each with the positions of the parents that yield it.
     pub(in crate::model) hosts: BTreeMap<Option<String>, Vec<usize>>,
+    /// The positions of the parents that have a listener here, valid or not.
+    pub(in crate::model) parents: Vec<usize>,
     pub(in crate::model) taken: BTreeSet<TakenHost>,
     /// The valid listeners.
     pub(in crate::model) listeners: Vec<&'a ListenerFacts>,
@@ -154,6 +156,8 @@ pub(in crate::model) fn find_doors<'a>(
     for (parent, listener) in listeners {
         let door = doors.entry(find_port(listener)).or_default();
         door.entrances.insert((listener.secure, listener.port));
+        door.parents.push(parent);
+        door.parents.dedup();
         let is_valid = listener.broken.is_none();
         door.listeners.extend(is_valid.then_some(listener));
         let narrower = list_narrower(gateway, listener);

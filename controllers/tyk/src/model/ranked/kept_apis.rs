@@ -39,7 +39,7 @@ impl<'a> Kept<'a> {
     /// `is_recorded` tells by its key whether the route has an API.
     pub(in crate::model) fn recall(choice: Choice<'a>, is_recorded: impl Fn(&str) -> bool) -> Self {
         let (is_regex, ..) = choice.specificity();
-        let key = Some(choice.name_match()).filter(|own| is_regex || is_recorded(own));
+        let key = Some(choice.name_own_leaf()).filter(|own| is_regex || is_recorded(own));
         let key = key.unwrap_or_else(|| choice.name_place());
         let has = |word: &str| is_recorded(&append(&key, word));
         let cors = choice.find_cors();

@@ -11,7 +11,10 @@ use super::{
     rule_match::Choice,
 };
 use crate::{
-    model::route::protection::{Protection, share_path},
+    model::{
+        precedence::presences::Access,
+        route::{mixed_paths::share_path, protection::Protection},
+    },
     objects::route::Method,
     translate::attach,
     verdict::{ApiPlan, BaseDocument},
@@ -87,38 +90,76 @@ fn are_equal<T: PartialEq>(mut values: impl Iterator<Item = T>) -> bool {
         .is_none_or(|first| values.all(|other| other == first))
 }
 
-/// Splits the matches of one port by the document of their leaves. The served rules of a path agree on it, and the stand-in for a
-/// dropped rule follows them, because they may share its leaf.
+/// The matches of one port whose leaves are made from one document.
+pub(in crate::model) struct DocumentPart<'a> {
+    pub(in crate::model) base: Option<Arc<BaseDocument>>,
+    pub(in crate::model) choices: Vec<Choice<'a>>,
+    /// The matches whose path has its id in another part.
+    pub(in crate::model) guests: Vec<Choice<'a>>,
+}
+
+/// Splits the matches of one port by the document of their leaves.
+///
+/// The id of a path stays with the last protected rule there, so that a new rule beside it breaks no key, and so that no id
+/// turns from protected to open while another route's selector still leads to it. The stand-in for a dropped rule follows that
+/// rule, because they may share a leaf.
 pub(in crate::model) fn split_by_document<'a>(
     choices: &[Choice<'a>],
     protection: &Protection<'_>,
     is_served: impl Fn(&Choice<'_>) -> bool,
-) -> Vec<(Option<Arc<BaseDocument>>, Vec<Choice<'a>>)> {
-    let mut parts: Vec<(Option<Arc<BaseDocument>>, Vec<Choice<'a>>)> = Vec::new();
+) -> Vec<DocumentPart<'a>> {
+    let mut parts: Vec<DocumentPart<'a>> = Vec::new();
     for choice in choices {
         let of_path = choices
             .iter()
             .filter(|other| share_path(other.matched, choice.matched));
-        let leader = of_path.min_by_key(|other| !is_served(other)).unwrap_or(choice);
-        let base = protection.find_base(leader.position.0);
-        match parts.iter_mut().find(|(known, _)| known.as_ref() == base) {
-            Some((_, members)) => members.push(*choice),
-            None => parts.push((base.cloned(), vec![*choice])),
+        let owner = of_path.min_by_key(|other| {
+            let is_protected = protection.find_access(other.position.0) == Access::Protected;
+            (
+                !is_served(other),
+                !is_protected,
+                other.specificity(),
+                Reverse(other.position),
+            )
+        });
+        let of_owner = protection.find_base(owner.unwrap_or(choice).position.0);
+        let base = if is_served(choice) {
+            protection.find_base(choice.position.0)
+        } else {
+            of_owner
+        };
+        if !parts.iter().any(|part| part.base.as_ref() == base) {
+            parts.push(DocumentPart {
+                base: base.cloned(),
+                choices: Vec::new(),
+                guests: Vec::new(),
+            });
+        }
+        for part in parts.iter_mut().filter(|part| part.base.as_ref() == base) {
+            let members = if base == of_owner {
+                &mut part.choices
+            } else {
+                &mut part.guests
+            };
+            members.push(*choice);
         }
     }
     parts
 }
 
-/// Groups the matches of one port. `has_own_leaf` tells by its key whether a match has a leaf of its own in Tyk, which keys
+/// Groups the matches of one part. `has_own_leaf` tells by its key whether a match has a leaf of its own in Tyk, which keys
 /// may name: it keeps that leaf.
 pub(in crate::model) fn group<'a>(
-    choices: &[Choice<'a>],
+    part: &DocumentPart<'a>,
     frame: &ApiPlan,
     planner: LeafPlanner<'_>,
     has_own_leaf: impl Fn(&str) -> bool,
 ) -> Vec<LeafGroup<'a>> {
     let (mut groups, mut places) = (Vec::new(), BTreeMap::<String, Vec<Choice<'a>>>::new());
-    for choice in choices {
+    for guest in &part.guests {
+        groups.extend(stand_alone(*guest, guest.name_own_leaf()));
+    }
+    for choice in &part.choices {
         let (is_regex, ..) = choice.specificity();
         match is_regex || (choice.has_conditions() && has_own_leaf(&choice.name_match())) {
             true => groups.extend(stand_alone(*choice, choice.name_match())),

@@ -2,6 +2,7 @@
 //! own. Without extensions, `plain` groups the rules by path instead.
 
 mod offers;
+mod protected;
 mod unplanned;
 
 use std::{
@@ -32,6 +33,7 @@ use crate::{
         },
         plain::rules,
         precedence::{
+            bypasses::Closure,
             claims::{ApiAddress, Claim, Claimant},
             decision_lists::{Contribution, Load, PLACE_LIMIT},
             place::Place,
@@ -73,6 +75,7 @@ pub(in crate::model) struct Matching<'a> {
     needs: DefinitionNeeds,
     /// The APIs that the route has in Tyk.
     record: RecordedIds,
+    closures: Vec<&'a Closure>,
 }
 
 /// One host of a door.
@@ -118,6 +121,7 @@ impl<'a> Matching<'a> {
             dropped: Vec::new(),
             needs: DefinitionNeeds::default(),
             record: read_record(view.settings, route).unwrap_or_default(),
+            closures: view.closures(&route.meta.key, &gateway.key),
         };
         if !closing.is_route_refused {
             matching.serve_rules(resolved, closing);
@@ -292,6 +296,7 @@ impl<'a> Matching<'a> {
                 .cloned()
                 .collect(),
             is_ranked: true,
+            presences: self.list_presences(protection),
             ..DraftGateway::default()
         };
         let reachable = self
@@ -314,7 +319,7 @@ impl<'a> Matching<'a> {
             );
             let frame = build_frame(&self.route.meta.key, self.gateway, connection);
             draft
-                .client_guards
+                .guards
                 .extend(plan_client_guard(self.route, (*port, door), &frame));
             self.plan_door(&mut draft, (*port, door), &site, &frame, protection);
         }
@@ -374,7 +379,8 @@ impl<'a> Matching<'a> {
     ) -> Vec<Section<'c>> {
         let is_served = |choice: &Choice<'_>| !self.stand_ins.contains_key(&choice.position.0);
         let mut sections = Vec::new();
-        for (base, choices) in split_by_document(choices, protection, is_served) {
+        for part in split_by_document(choices, protection, is_served) {
+            let base = part.base.clone();
             let needs = base
                 .as_ref()
                 .map(|base| DefinitionNeeds::of(&base.document.value()));
@@ -386,7 +392,7 @@ impl<'a> Matching<'a> {
                 ..frame.clone()
             };
             let has_own_leaf = |key: &str| keeps_ids && self.is_recorded(door, key);
-            let groups = leaf_sharing::group(&choices, &frame, self.build_planner(&needs), has_own_leaf);
+            let groups = leaf_sharing::group(&part, &frame, self.build_planner(&needs), has_own_leaf);
             sections.push(Section {
                 base: frame.base,
                 needs,
@@ -454,6 +460,7 @@ impl<'a> Matching<'a> {
                     protection.find_spared(kept.choice.position.0),
                 );
             }
+            self.plan_closures(draft, &choices, &on_host);
             for guard in door.guards.iter().filter(|(_, guard)| guard.host == *host) {
                 let offer = offer_guard((guard.0, guard.1), &on_host.frame, port, site, &on_host.claimant);
                 draft.offers.push(offer);

@@ -19,13 +19,15 @@
 //! 6. No other route has a match there, so `public_leaf` makes the leaf public, and the route has one API. If another route
 //!    adds a match on `/cart`, `selectors` puts a selector and a dispatcher in front, and the leaf keeps its id.
 //!
-//! The order of matches on one path is `Choice::specificity` in `rule_match`, which `precedence::decision_lists` sorts by. The
+//! The order of matches on one path is `Match::specificity`, which `precedence::decision_lists` sorts by. The
 //! order of hosts and paths is the length of the listen path, which `translate::entrance` computes.
 //!
 //! `hops` plans the APIs behind a leaf, with `mirrors` and `sessions`, and `guards` those that take no request. `shared_apis` plans
-//! the scripts of a Gateway. `kept_apis` finds the APIs that stay while a route cannot be written.
+//! the scripts of a Gateway. `kept_apis` finds the APIs that stay while a route cannot be written, and `closures` the requests
+//! that an open rule must leave to a protected one.
 
 pub(super) mod actions;
+mod closures;
 pub(super) mod guards;
 mod hidden_matches;
 mod hops;

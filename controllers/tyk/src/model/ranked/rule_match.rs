@@ -1,4 +1,4 @@
-//! One match of a route with the actions of its rule: its keys, its rank among the matches of a path (`Choice::specificity`),
+//! One match of a route with the actions of its rule: its keys, its rank among the matches of a path,
 //! and its branches in a decision list. Used with extensions only.
 
 use std::{fmt::Write as _, sync::Arc};
@@ -72,6 +72,14 @@ impl Choice<'_> {
         key
     }
 
+    /// Returns the key of a leaf that the match has for itself, beside the one for its path.
+    pub(in crate::model) fn name_own_leaf(&self) -> String {
+        append(
+            &self.name_match(),
+            if self.has_conditions() { "" } else { "rest" },
+        )
+    }
+
     fn has_checks(&self) -> bool {
         let (is_regex, _, headers, query) = self.specificity();
         is_regex || headers + query > 0
@@ -90,9 +98,7 @@ impl Choice<'_> {
     }
 
     pub(in crate::model) fn specificity(&self) -> (bool, bool, usize, usize) {
-        let counts = |one: &Refinement| (one.regex.is_some(), one.headers.len(), one.query.len());
-        let (is_regex, headers, query) = self.matched.refinement.as_deref().map(counts).unwrap_or_default();
-        (is_regex, self.matched.method.is_some(), headers, query)
+        self.matched.specificity()
     }
 
     /// Whether the match takes only some requests of its path.

@@ -135,6 +135,10 @@ fn warn_of_cut_list(label: &str) -> Notice {
 fn report_crowded(verdict: &mut RouteVerdict, crowded: &BTreeSet<(usize, usize, String)>) {
     for (position, parent) in verdict.parents.iter_mut().enumerate() {
         let own = crowded.iter().filter(|(at, ..)| *at == position);
+        // The requests of such a match go to a wider rule.
+        let losing: BTreeSet<usize> = own.clone().map(|(_, rule, _)| *rule).collect();
+        let serving = losing.clone();
+        correct_demands(parent, &OutrankedRules { losing, serving });
         let message = messages::list(own.map(|(_, rule, label)| {
             format!(
                 "Dropped Rule {rule}: spec.rules[{rule}]: {label}: older matches with conditions use up the limit of {} \
@@ -156,7 +160,8 @@ fn report_hidden(verdict: &mut RouteVerdict, offers: &[Offer], decisions: &Decis
         let (mut rules, mut hidden) = (OutrankedRules::default(), BTreeSet::new());
         let matches = offers
             .iter()
-            .filter(|offer| offer.parents.contains(&position) && !offer.contribution.branches.is_empty());
+            .filter(|offer| offer.parents.contains(&position) && !offer.contribution.branches.is_empty())
+            .filter(|offer| offer.contribution.closure.is_none());
         for offer in matches {
             let (own, host) = (
                 &offer.contribution,
@@ -174,13 +179,14 @@ fn report_hidden(verdict: &mut RouteVerdict, offers: &[Offer], decisions: &Decis
             ));
         }
         add_dropped(parent, messages::list(hidden));
-        for demands in parent
-            .conditions
-            .iter_mut()
-            .filter(|one| one.type_ == AUTHENTICATION)
-        {
-            *demands = rules.correct(demands);
-        }
+        correct_demands(parent, &rules);
+    }
+}
+
+fn correct_demands(parent: &mut ParentVerdict, rules: &OutrankedRules) {
+    let mut conditions = parent.conditions.iter_mut();
+    if let Some(demands) = conditions.find(|one| one.type_ == AUTHENTICATION && !rules.losing.is_empty()) {
+        *demands = rules.correct(demands);
     }
 }
 

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::{
     access::{
-        authentication::{Authentication, set_jwt_policies},
+        authentication::{Authentication, limit_key_caches, set_jwt_policies},
         policy::identify_jwt_policy,
         slips::{self, Inspection},
         standby::mark_definition,
@@ -164,6 +164,7 @@ fn build_base(
             .collect();
         set_jwt_policies(&mut value, &ids).map_err(refuse_policies)?;
     }
+    limit_key_caches(&mut value);
     mark_definition(&mut value, definition);
     // An unchanged document shares its text with the ConfigMap.
     let document = Some(Document::from(value)).filter(|completed| completed != written);

@@ -17,6 +17,7 @@ use crate::{
         precedence::{
             claims::{Claim, Claimant},
             decision_lists::Contribution,
+            presences::Presence,
             route_kinds::Bid,
         },
     },
@@ -40,8 +41,11 @@ pub(in crate::model) struct DraftGateway {
     pub(in crate::model) leaves: Vec<(UnplannedLeaf, Parents)>,
     /// The condition that tells what each rule demands.
     pub(in crate::model) authentication: Option<Condition>,
-    /// The APIs that make a port demand client certificates. They claim nothing, and are written for kept APIs too.
-    pub(in crate::model) client_guards: Vec<(ApiPlan, Parents)>,
+    /// The route's matches on each host and port.
+    pub(in crate::model) presences: Vec<Arc<Presence>>,
+    /// The APIs that make a port demand client certificates, or answer for a closure. They claim nothing, and are written for
+    /// kept APIs too.
+    pub(in crate::model) guards: Vec<(ApiPlan, Parents)>,
     /// The route's contributions to decision lists; empty without extensions.
     pub(in crate::model) offers: Vec<Offer>,
     /// The hosts that a more specific listener takes from a parent; empty without extensions.
@@ -97,6 +101,15 @@ pub(in crate::model) struct Draft {
 }
 
 impl Draft {
+    /// Lists the presences on the Gateways where the route has APIs.
+    pub(in crate::model) fn list_presences(&self) -> Box<[Arc<Presence>]> {
+        let present = self.gateways.values().filter(|gateway| {
+            let refusal = gateway.refusal.as_ref();
+            !self.deleting && refusal.is_none_or(|refusal| refusal.disposition != Disposition::Remove)
+        });
+        present.flat_map(|gateway| gateway.presences.clone()).collect()
+    }
+
     pub(in crate::model) fn claims(&self) -> Vec<Claim> {
         let plans = self.gateways.values().flat_map(|gateway| &gateway.plans);
         plans

@@ -3,11 +3,13 @@
 use reconcile_kit::Condition;
 
 use crate::{
+    access::claims::find_strangers,
     model::{
         common::messages,
         engine::{facts::Fault, view::View},
     },
     objects::{AuthenticationFilter, HttpRoute, Key},
+    verdict::Notice,
 };
 
 const NOT_FOUND: &str = "FilterNotFound";
@@ -25,13 +27,32 @@ pub fn judge_filter(filter: &AuthenticationFilter) -> Condition {
             let message = format!("{problems}; until then, the rules that name this filter answer 500");
             Condition::new("Accepted", false, INVALID, message)
         }
-        None => Condition::new(
-            "Accepted",
-            true,
-            "Accepted",
-            "the rules of routes in this namespace can name the filter",
-        ),
+        None => {
+            let usable = "the rules of routes in this namespace can name the filter".to_owned();
+            let message = messages::list(
+                [usable]
+                    .into_iter()
+                    .chain(warn_of_filter(filter).map(|one| one.message)),
+            );
+            Condition::new("Accepted", true, "Accepted", message)
+        }
     }
+}
+
+/// Returns the warning for a valid filter that admits more clients than it seems to.
+pub fn warn_of_filter(filter: &AuthenticationFilter) -> Option<Notice> {
+    let jwt = filter.spec.jwt.as_ref().filter(|_| filter.problems.is_empty())?;
+    Some(Notice::warning("AdmitsStrangers", find_strangers(jwt)?))
+}
+
+/// Repeats that warning for a route, about the first such filter of its rules.
+pub(in crate::model) fn warn_of_strangers(view: &View<'_>, route: &HttpRoute) -> Option<Notice> {
+    route.rules.iter().find_map(|rule| {
+        let filter = resolve(view, &route.meta.key, rule.filters.authentication.as_ref()?).ok()?;
+        let mut notice = warn_of_filter(filter)?;
+        notice.message = format!("AuthenticationFilter {}: {}", filter.meta.key, notice.message);
+        Some(notice)
+    })
 }
 
 /// Returns a valid filter of a route's namespace.

@@ -7,7 +7,7 @@ use reconcile_kit::Condition;
 
 use super::{
     closed_rules::{self, RuleClosing},
-    definition, filter,
+    definition, filter, mixed_paths,
     parent::ParentRefusal,
 };
 use crate::{
@@ -16,14 +16,20 @@ use crate::{
         authentication::{Authentication, find_exemption},
         demands::{AUTHENTICATION, RuleDemand, format_demands},
     },
-    installation::markers::REQUIRE_AUTHENTICATION,
-    model::engine::{
-        facts::{Attached, DocumentFault, GatewayFacts},
-        graph::TargetKind,
-        view::View,
+    installation::{
+        extension::Extension,
+        markers::{ALLOW_ANONYMOUS, REQUIRE_AUTHENTICATION},
+    },
+    model::{
+        engine::{
+            facts::{Attached, DocumentFault, GatewayFacts},
+            graph::TargetKind,
+            view::View,
+        },
+        precedence::presences::Access,
     },
     objects::{
-        HttpRoute,
+        AuthenticationFilter, HttpRoute,
         route::{Filters, Match, Rule},
     },
     verdict::{BaseDocument, Mode, Spared},
@@ -32,8 +38,9 @@ use crate::{
 const ACME_PATH: &str = "/.well-known/acme-challenge/";
 
 /// The protection of one rule.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 struct RuleProtection {
+    access: Access,
     /// The document that its APIs are made from.
     base: Option<Arc<BaseDocument>>,
     /// The documents that may stay while the route's APIs are only kept; `None` for all.
@@ -53,7 +60,7 @@ pub(in crate::model) struct Protection<'a> {
 }
 
 /// Whether a rule only answers the challenges of HTTP-01, as the route of cert-manager's solver does. A filter could lead elsewhere.
-fn is_acme_challenge(rule: &Rule) -> bool {
+pub(super) fn is_acme_challenge(rule: &Rule) -> bool {
     let is_token = |text: &str| {
         !text.is_empty()
             && text
@@ -68,22 +75,8 @@ fn is_acme_challenge(rule: &Rule) -> bool {
 }
 
 /// A redirect, and a rule that only closes a path, have nothing to protect.
-fn reaches_backend(rule: &Rule) -> bool {
+pub(super) fn reaches_backend(rule: &Rule) -> bool {
     !(rule.backends.is_empty() && rule.filters.mirrors.is_empty())
-}
-
-/// Whether two matches differ at most in method, headers and query. One API serves such matches, and it has one authentication.
-pub(in crate::model) fn share_path(one: &Match, other: &Match) -> bool {
-    fn describe(matched: &Match) -> (&str, bool, Option<&String>) {
-        let refinement = matched.refinement.as_deref();
-        let is_exact = refinement.is_some_and(|found| found.is_exact);
-        (
-            &matched.path,
-            is_exact,
-            refinement.and_then(|found| found.regex.as_ref()),
-        )
-    }
-    describe(one) == describe(other)
 }
 
 fn refuse_definition(attached: &Attached, fault: DocumentFault) -> ParentRefusal {
@@ -97,6 +90,19 @@ fn refuse_definition(attached: &Attached, fault: DocumentFault) -> ParentRefusal
 
 fn describe_plainly(demand: RuleDemand) -> (RuleDemand, String) {
     (demand, demand.to_string())
+}
+
+fn describe_open(rule: &Rule) -> (RuleDemand, String) {
+    let (demand, text) = describe_plainly(RuleDemand::NOTHING);
+    let is_meant = rule.filters.authentication.is_some() && reaches_backend(rule);
+    (
+        demand,
+        if is_meant {
+            format!("{text} (open on purpose)")
+        } else {
+            text
+        },
+    )
 }
 
 /// Whether a definition may exempt no requests. Only one from the namespace of a demanding Gateway may exempt some.
@@ -126,54 +132,69 @@ impl<'a> Protector<'a> {
         self.gateway.allows_acme && is_acme_challenge(rule)
     }
 
-    fn apply_filter(&mut self, name: &'a str) -> Result<Arc<BaseDocument>, String> {
-        if let Some(known) = self.filtered.get(name) {
-            return Ok(Arc::clone(known));
-        }
+    fn find_filter(&self, name: &str) -> Result<&'a AuthenticationFilter, String> {
         let route = &self.route.meta.key;
         let filter = filter::resolve(self.view, route, name).map_err(|(_, why)| why)?;
-        if self
-            .gateway
-            .connection
-            .as_ref()
-            .is_ok_and(|connection| connection.mode == Mode::Dashboard)
-        {
+        let connection = self.gateway.connection.as_ref();
+        if !filter.is_anonymous() && connection.is_ok_and(|connection| connection.mode == Mode::Dashboard) {
             return Err(format!(
                 "AuthenticationFilter {} needs an open-source gateway, and Gateway {} is served through Tyk Dashboard; attach a \
                  TykOasApiDefinition instead",
                 filter.meta.key, self.gateway.key
             ));
         }
-        let theirs = self.base.as_deref();
-        let document = theirs.map(|base| base.document.value()).unwrap_or_default();
-        let base = Arc::new(BaseDocument {
-            definition: theirs.map_or(&filter.meta.key, |base| &base.definition).clone(),
-            document: access::filter::build_document(filter, route, document).into(),
-            filter: Some(Box::new(filter.clone())),
-        });
-        self.filtered.insert(name, Arc::clone(&base));
-        Ok(base)
+        Ok(filter)
     }
 
-    /// Explains that another rule has one of this rule's paths, and is protected differently.
-    fn find_clash(&self, index: usize, rule: &Rule) -> Option<String> {
-        let differs = |other: &Rule| {
+    /// Returns the document of the rules that name a filter. A rule that is open on purpose needs none without a definition.
+    fn apply_filter(&mut self, filter: &'a AuthenticationFilter) -> Option<Arc<BaseDocument>> {
+        let theirs = self.base.as_deref();
+        if filter.is_anonymous() && theirs.is_none() {
+            return None;
+        }
+        let base = self.filtered.entry(&filter.meta.key.name).or_insert_with(|| {
+            let document = theirs.map(|base| base.document.value()).unwrap_or_default();
+            Arc::new(BaseDocument {
+                definition: theirs.map_or(&filter.meta.key, |base| &base.definition).clone(),
+                document: access::filter::build_document(filter, &self.route.meta.key, document).into(),
+                filter: Some(Box::new(filter.clone())),
+            })
+        });
+        Some(Arc::clone(base))
+    }
+
+    /// Explains that a rule cannot stand beside another one that has one of its paths, and is protected differently.
+    fn find_clash(&self, index: usize, rule: &Rule, is_open: bool) -> Option<String> {
+        let others = self.route.rules.iter().enumerate().filter(|(_, other)| {
             other.filters.authentication != rule.filters.authentication
                 || self.is_exempt(other) != self.is_exempt(rule)
-        };
-        let mut others = self
-            .route
-            .rules
-            .iter()
-            .enumerate()
-            .filter(|(_, other)| differs(other));
-        others.find_map(|(at, other)| {
-            let is_shared = |own: &&Match| other.matches.iter().any(|theirs| share_path(own, theirs));
-            Some(format!(
-                "spec.rules[{index}].filters: spec.rules[{at}] has path {} too, and another authentication; give both rules the \
-                 same AuthenticationFilter, or different paths",
-                rule.matches.iter().find(is_shared)?.path
-            ))
+        });
+        let is_ranked = self.view.settings.extensions.has(Extension::Precedence);
+        let mut clashes = others.filter_map(|(at, other)| {
+            let pair = mixed_paths::RulePair {
+                own: (index, rule),
+                other: (at, other),
+            };
+            pair.find_clash(is_ranked).or_else(|| {
+                let name = other.filters.authentication.as_deref().filter(|_| is_open)?;
+                let is_anonymous = self
+                    .find_filter(name)
+                    .is_ok_and(AuthenticationFilter::is_anonymous);
+                pair.find_theft().filter(|_| !is_anonymous)
+            })
+        });
+        clashes.next()
+    }
+
+    /// Explains that the Gateway's demand does not allow a rule that is open on purpose.
+    fn refuse_anonymous(&self, index: usize, rule: &Rule) -> Option<String> {
+        let (gateway, (name, value)) = (self.gateway, ALLOW_ANONYMOUS);
+        (gateway.requires_authentication && !gateway.allows_anonymous && reaches_backend(rule)).then(|| {
+            format!(
+                "spec.rules[{index}].filters: Gateway {} demands authentication, and the rule's AuthenticationFilter is \
+                 anonymous; name another filter, or ask the Gateway's owner to annotate it with {name}={value}",
+                gateway.key
+            )
         })
     }
 
@@ -210,11 +231,9 @@ impl<'a> Protector<'a> {
             .definition
             .filter(|_| !(self.is_inherited && self.is_exempt(rule)));
         let demander = self.find_demander(rule);
-        let filter = rule
-            .filters
-            .authentication
-            .as_deref()
-            .map(|name| self.apply_filter(name));
+        let filter = (rule.filters.authentication.as_deref()).map(|name| self.find_filter(name));
+        let named = filter.as_ref().and_then(|found| found.as_ref().ok().copied());
+        let is_anonymous = named.is_some_and(AuthenticationFilter::is_anonymous);
         // A definition that cannot be used may have authentication. Its refusal decides then.
         let is_open =
             filter.is_none() && definition.is_none_or(|one| one.document.is_ok() && !one.asks_authentication);
@@ -224,17 +243,15 @@ impl<'a> Protector<'a> {
                 "spec.rules[{index}].filters: {demander} has the annotation {REQUIRE_AUTHENTICATION} or one like it, and the \
                  rule has no authentication; name an AuthenticationFilter, or attach a TykOasApiDefinition that enables authentication"
             )),
-            (Some(Ok(_)), _) => self.find_clash(index, rule),
+            (Some(Ok(_)), _) => (self.refuse_anonymous(index, rule).filter(|_| is_anonymous))
+                .or_else(|| self.find_clash(index, rule, false)),
             (None, _) => self
                 .refuse_exemption(index, rule)
-                .or_else(|| self.find_clash(index, rule)),
+                .or_else(|| self.find_clash(index, rule, is_open && reaches_backend(rule))),
         };
-        let named = filter
-            .as_ref()
-            .and_then(|found| found.as_ref().ok()?.filter.as_deref());
         let spared = match definition {
             _ if fault.is_some() => Some(Spared::Nothing),
-            _ if !reaches_backend(rule) => None,
+            _ if !reaches_backend(rule) || is_anonymous => None,
             _ if named.is_some() => named.map(Spared::of_filter),
             _ if self.forbids_exemptions(rule) => Some(Spared::WhollyProtected),
             _ if demander.is_some() => Some(Spared::Protected),
@@ -244,14 +261,20 @@ impl<'a> Protector<'a> {
             _ => None,
         };
         let has_slip = definition.is_some_and(|one| matches!(one.document, Err(DocumentFault::Slip(_))));
-        let base = match filter {
+        let base = match named {
             _ if fault.is_some() => None,
-            Some(filtered) => filtered.ok(),
+            Some(filter) => self.apply_filter(filter),
             None => definition.and(self.base.clone()),
+        };
+        let access = match fault {
+            // A solver must renew certificates beside any protected rule.
+            _ if !reaches_backend(rule) || is_anonymous || is_acme_challenge(rule) => Access::Harmless,
+            None if is_open => Access::Open,
+            _ => Access::Protected,
         };
         let is_required = fault.is_some() || demander.is_some() || has_slip;
         (
-            RuleProtection { base, spared },
+            RuleProtection { access, base, spared },
             RuleClosing { fault, is_required },
         )
     }
@@ -310,7 +333,13 @@ impl<'a> Protection<'a> {
         Self {
             definition: None,
             refusal: None,
-            rules: Vec::new(),
+            rules: (self.rules.iter())
+                .map(|rule| RuleProtection {
+                    access: rule.access,
+                    base: None,
+                    spared: None,
+                })
+                .collect(),
             closings: self.closings.clone(),
         }
     }
@@ -324,6 +353,14 @@ impl<'a> Protection<'a> {
             .filter(|_| self.refusal.is_none())
     }
 
+    pub(in crate::model) fn find_access(&self, rule: usize) -> Access {
+        self.rules.get(rule).map_or(Access::Harmless, |rule| rule.access)
+    }
+
+    pub(in crate::model) fn has_open_rule(&self) -> bool {
+        self.rules.iter().any(|rule| rule.access == Access::Open)
+    }
+
     pub(in crate::model) fn find_spared(&self, rule: usize) -> Option<&Spared> {
         self.rules.get(rule)?.spared.as_ref()
     }
@@ -335,13 +372,13 @@ impl<'a> Protection<'a> {
                 return describe_plainly(RuleDemand::Closed);
             }
             (Some(_), _) => return describe_plainly(RuleDemand::Dropped),
-            (None, None) => return describe_plainly(RuleDemand::NOTHING),
+            (None, None) => return describe_open(rule),
             (None, Some(base)) => base,
         };
         let document = base.document.value();
         let demand = RuleDemand::Served(Authentication::of(&document));
         if demand == RuleDemand::NOTHING {
-            return describe_plainly(demand);
+            return describe_open(rule);
         }
         let note = if find_exemption(&document).is_some() {
             ", which leaves some operations open"

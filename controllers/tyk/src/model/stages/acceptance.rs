@@ -163,7 +163,7 @@ fn sort_out(
         let all = verdict.unplanned.get_or_insert_default();
         all.0.extend(leaves.map(|(leaf, _)| leaf));
     }
-    let guards = gateway.client_guards.into_iter();
+    let guards = gateway.guards.into_iter();
     let guards = guards.filter(|(_, parents)| decide(parents, None) != Disposition::Remove);
     verdict.apis.extend(guards.map(|(plan, _)| plan));
     let mut seen = BTreeSet::new();

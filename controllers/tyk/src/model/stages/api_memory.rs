@@ -41,7 +41,14 @@ pub(super) fn estimate_kib(plan: &ApiPlan) -> u32 {
             };
             (operations, leaf.ways.len().saturating_sub(1), has_script)
         }
-        Some((Role::Selector(selector), _)) => (methods, selector.branches.len(), false),
+        Some((Role::Selector(selector), _)) => {
+            let rewritten = selector.list_rewritten(&plan.path).len();
+            (
+                rewritten,
+                selector.branches.len() * rewritten / Method::ALL.len(),
+                false,
+            )
+        }
         Some((Role::ServerName(_), _)) => (0, 0, false),
         Some((Role::Redirector, _)) => (0, 0, true),
         Some(_) => (methods, 0, false),
@@ -64,6 +71,7 @@ fn has_operations(plan: &ApiPlan, leaf: &Leaf, entrance: &Entrance) -> bool {
     plan.operations.len() < Method::ALL.len()
         || !leaf.ways.is_empty()
         || leaf.sessions.is_some()
+        || plan.refuses_damaged_forms()
         || plan.operations.values().any(|one| {
             one.full_path.is_some()
                 || (one.redirect.is_some() && !leaf.is_scripted_redirect())

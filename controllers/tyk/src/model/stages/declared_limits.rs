@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use reconcile_kit::Condition;
+use routewright_crds::authentication::AuthenticationFilterSpec;
 
 use crate::{
     model::{
@@ -49,6 +50,8 @@ enum Limit {
     ClientCertificates,
     ClientAddress,
     FormsWithClaims,
+    CredentialInQuery,
+    CredentialInCookie,
 }
 
 impl Limit {
@@ -128,6 +131,14 @@ impl Limit {
             Self::FormsWithClaims => &format!(
                 "on {path}, form bodies that are chunked, above 10 MiB, or sent with GET or DELETE may be lost or get 500 (pass \
                  the token there instead of its claims)"
+            ),
+            Self::CredentialInQuery => &format!(
+                "on {path}, Tyk sorts and re-encodes the query when it removes the credential, and drops parameters with a \
+                 semicolon (set keepCredential)"
+            ),
+            Self::CredentialInCookie => &format!(
+                "on {path}, Tyk removes the first cookie whose name begins with that of the credential, which may be another one \
+                 (set keepCredential, or choose a name with which no other cookie begins)"
             ),
         };
         format!("{self:?}: {sentence}")
@@ -209,8 +220,14 @@ fn find_limits<'a>(plans: &[&'a ApiPlan], passing: Option<bool>) -> BTreeMap<Lim
             Some((Role::Leaf(leaf), entrance)) => {
                 let is_hop = matches!(entrance, Entrance::Hop(..));
                 add(&judge_leaf(plan, leaf, is_hop), &plan.path);
-                let is_second =
-                    plan.base.is_some() && !places.insert((&plan.host, &plan.path, leaf.protocol));
+                let filter = plan.base.as_ref().and_then(|base| base.filter.as_deref());
+                let place = (
+                    &plan.host,
+                    &plan.path,
+                    leaf.protocol,
+                    filter.map(|one| &one.meta.key),
+                );
+                let is_second = plan.base.is_some() && !places.insert(place);
                 add(&[(Limit::SeparateKeys, is_second)], &plan.path);
                 protocols.extend(
                     (leaf.mirroring != Some(Mirroring::Sink))
@@ -355,6 +372,14 @@ fn judge_selector(selector: &Selector) -> [(Limit, bool); 2] {
     ]
 }
 
+fn has_query(spec: &AuthenticationFilterSpec) -> bool {
+    spec.jwt.iter().any(|jwt| jwt.query.is_some()) || spec.api_key.iter().any(|key| key.query.is_some())
+}
+
+fn has_cookie(spec: &AuthenticationFilterSpec) -> bool {
+    spec.jwt.iter().any(|jwt| jwt.cookie.is_some()) || spec.api_key.iter().any(|key| key.cookie.is_some())
+}
+
 /// Returns the limits of the attached definition, each with the first path that meets it.
 fn judge_definition<'a>(plans: &[&'a ApiPlan], is_selected: bool) -> Vec<(Limit, &'a str)> {
     let Some(base) = plans.iter().find_map(|plan| plan.base.as_ref()) else {
@@ -369,6 +394,10 @@ fn judge_definition<'a>(plans: &[&'a ApiPlan], is_selected: bool) -> Vec<(Limit,
     let skips_versions = needs.versioning.is_some() && (is_selected || plans.iter().any(is_preflight));
     let judge = |plan: &&'a ApiPlan| {
         let (is_ranked, path) = (plan.ranked.is_some(), plan.path.as_str());
+        let filter = plan.base.as_ref().and_then(|own| own.filter.as_deref());
+        let removed = filter
+            .map(|one| &*one.spec)
+            .filter(|spec| spec.keep_credential != Some(true));
         let limits = [
             (
                 Limit::BlockedAs404,
@@ -390,6 +419,9 @@ fn judge_definition<'a>(plans: &[&'a ApiPlan], is_selected: bool) -> Vec<(Limit,
                 Limit::FormsWithClaims,
                 plan.base.as_ref().is_some_and(|own| own.document.has_claims()),
             ),
+            (Limit::TokensInUrl, plan.refuses_damaged_forms()),
+            (Limit::CredentialInQuery, removed.is_some_and(has_query)),
+            (Limit::CredentialInCookie, removed.is_some_and(has_cookie)),
         ];
         limits
             .into_iter()

@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::bypass_report::describe_closures;
 use crate::{
-    access::filter::identify_policy_document,
+    access::{demands::CLOSED_BY_DEMAND, filter::identify_policy_document},
     annotation::RecordedIds,
     installation::{extension::Extension, markers},
     model::{
@@ -18,6 +19,7 @@ use crate::{
             closed_rules::{self, Closing},
             draft::{Draft, DraftGateway, read_record},
             filter,
+            identity_headers::guard_identity,
             parent::{self, DraftParent, ParentRefusal, Parents, attached_parents},
             protection::Protection,
             size::RouteSize,
@@ -52,6 +54,14 @@ struct Arrangement<'a> {
 
 /// Drafts the answer for a route; `None` if no parent is ours.
 pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
+    let guarded = guard_identity(view, route);
+    let mut draft = draft_guarded(view, &guarded.route)?;
+    draft.notices.extend(guarded.notices);
+    draft.notices.extend(filter::warn_of_strangers(view, route));
+    Some(draft)
+}
+
+fn draft_guarded(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
     let own = &route.meta.key;
     if own.kind == KeyKind::GrpcRoute && !view.settings.extensions.has(Extension::GrpcRoutes) {
         return None;
@@ -113,6 +123,15 @@ pub(super) fn draft(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
             .close_gateway(gateway, &draft, &protection)
             .unwrap_or(draft);
         add_warnings(gateway, &draft, &mut notices);
+        let closures = view.closures(own, &gateway.key);
+        notices.extend(
+            describe_closures(&closures, draft.is_ranked)
+                .into_iter()
+                .map(|(_, why)| (CLOSED_BY_DEMAND, why)),
+        );
+        if protection.has_open_rule() {
+            notices.extend(warn_of_stray_demand(view, route, gateway));
+        }
         gateways.insert(gateway.key.clone(), draft);
     }
     let warn = |(reason, message)| Notice::warning(reason, message);
@@ -143,6 +162,33 @@ fn add_warnings(facts: &GatewayFacts, draft: &DraftGateway, notices: &mut BTreeS
     if !draft.is_ranked {
         warn_of_overlapping_hosts(&draft.plans, notices);
     }
+}
+
+/// Warns a route with an open rule of a demand on an object where it has no effect.
+fn warn_of_stray_demand(
+    view: &View<'_>,
+    route: &HttpRoute,
+    gateway: &GatewayFacts,
+) -> Option<(&'static str, String)> {
+    let own = &route.meta.key;
+    let sets = route
+        .parents
+        .iter()
+        .filter_map(|parent| view.listener_set(&parent.listener_set(own)?));
+    let sets = sets.filter(|set| set.has_stray_demand);
+    let namespaces = [&own.namespace, &gateway.key.namespace].into_iter();
+    let namespaces =
+        namespaces.filter(|name| view.namespace(name).is_some_and(|found| found.has_stray_demand));
+    let carrier = (sets.map(|set| format!("ListenerSet {}", set.meta.key)))
+        .chain(namespaces.map(|name| format!("Namespace {name}")))
+        .chain(gateway.stray_demand.clone())
+        .next()?;
+    let message = format!(
+        "the route has an open rule, and {} has no effect on {carrier}; put it on the route or on Gateway {}",
+        markers::REQUIRE_AUTHENTICATION,
+        gateway.key
+    );
+    Some(("DemandIgnored", message))
 }
 
 /// The APIs of a route that is being deleted which may still be in a Tyk; `None`: not known.
@@ -283,6 +329,7 @@ impl<'a> RoutePlanner<'a> {
             gateway,
             parents: self.parents,
             resolved: self.resolved,
+            closures: self.view.closures(&self.route.meta.key, &gateway.key),
         }
     }
 
@@ -300,6 +347,10 @@ impl<'a> RoutePlanner<'a> {
         }
         let mut draft = self.plan_rules(gateway, rules, protection);
         draft.authentication = protection.report(self.route, &draft.dropped);
+        let closures = self.view.closures(&self.route.meta.key, &gateway.key);
+        draft
+            .dropped
+            .extend(describe_closures(&closures, draft.is_ranked));
         // Kept APIs need the policies of their filters.
         for name in self
             .route

@@ -6,7 +6,7 @@ use std::{
     sync::Arc,
 };
 
-use super::{acceptance, declared_limits, loads::Loads, planning};
+use super::{acceptance, bypass_report, declared_limits, loads::Loads, planning};
 use crate::{
     Settings,
     model::{
@@ -285,6 +285,7 @@ impl Model {
     /// or whose selectors list a changed match.
     fn recompute_routes(&mut self, pass: &mut Pass) {
         let mut drafts = self.draft_dirty(pass);
+        self.settle_bypasses(&mut drafts);
         for (key, draft) in &drafts {
             let new = draft.as_ref().map(Draft::claims).unwrap_or_default();
             let old = self.answers.routes.get(key);
@@ -315,6 +316,7 @@ impl Model {
                 let verdict = Arc::make_mut(&mut answer.verdict);
                 let of_others = selectors::add_fronts(verdict, offers, &self.decisions);
                 declared_limits::declare(verdict, &of_others, &passing);
+                bypass_report::report_bypasses(verdict, &key, self.answers.bypasses.list_bypasses(&key));
                 answer
             });
             let old = self.answers.routes.remove(&key);
@@ -368,6 +370,18 @@ impl Model {
             drafts.insert(key, draft);
         }
         drafts
+    }
+
+    /// Drafts the routes again whose bypasses or closures change. A closure changes no presence, so one round is enough.
+    fn settle_bypasses(&mut self, drafts: &mut BTreeMap<Key, Option<Draft>>) {
+        for (key, draft) in &*drafts {
+            let presences = draft.as_ref().map(Draft::list_presences).unwrap_or_default();
+            self.answers.bypasses.replace(key, presences);
+        }
+        for key in self.answers.bypasses.settle() {
+            let draft = self.draft(&key);
+            drafts.insert(key, draft);
+        }
     }
 
     fn draft(&mut self, key: &Key) -> Option<Draft> {

@@ -54,6 +54,7 @@ pub(super) fn class() -> GatewayClass {
         controller_name: CONTROLLER_NAME.into(),
         parameters: Some(context_ref(Some("infra"), "class")),
         gateway_namespaces: None,
+        has_stray_demand: false,
     }
 }
 
@@ -189,7 +190,7 @@ pub(super) fn listener_set(
         meta: meta(namespace, name, created),
         gateway: Some(key("infra", "edge")),
         listeners,
-        problems: Vec::new(),
+        ..ListenerSet::default()
     }
 }
 
@@ -364,6 +365,7 @@ pub(super) fn colliding() -> serde_json::Value {
 pub(super) fn namespace(name: &str, labels: &[(&str, &str)]) -> Namespace {
     Namespace {
         key: Key::cluster(name),
+        has_stray_demand: false,
         labels: labels
             .iter()
             .map(|(k, v)| ((*k).to_owned(), (*v).to_owned()))

@@ -121,6 +121,11 @@ fn play(
         scratch.decisions.len(),
         "seed {seed}: places"
     );
+    assert_eq!(
+        model.answers.bypasses.len(),
+        scratch.answers.bypasses.len(),
+        "seed {seed}: presences"
+    );
     assert_eq!(model.counts, scratch.counts, "seed {seed}: counts");
     assert_eq!(model.missing(), scratch.missing(), "seed {seed}: missing");
 }

@@ -86,6 +86,7 @@ pub(super) fn of_rows() -> BTreeSet<Reason> {
                 "ResolvedRefs False/FilterNotFound",
                 "ResolvedRefs False/InvalidFilter",
                 "routewright.dev/Authentication True/Enforced",
+                "routewright.dev/Authentication False/Bypassed",
                 "routewright.dev/Authentication False/Outranked",
                 "routewright.dev/Authentication False/PathsClosed",
             ]

@@ -30,6 +30,7 @@ impl Matching<'_> {
             is_conditional,
             has_selector: matches!(front, Some(Front::Selector)),
             is_server_name: false,
+            closure: None,
             pattern: choice.find_pattern().map(Box::new),
         };
         let plan_front = |front: Front| {

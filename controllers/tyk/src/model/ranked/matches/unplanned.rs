@@ -26,6 +26,7 @@ impl Matching<'_> {
     ) {
         let mut keys = Vec::from_iter(port.filter(|port| port.is_secure).map(|_| name_server_name(port)));
         for choice in self.list_choices(port) {
+            self.keep_closures(draft, &choice, door);
             let kept = self.recall(choice, door);
             keys.extend(kept.list_keys());
             keys.extend(name_fronts(&choice.name_front()));

@@ -1,0 +1,111 @@
+//! Words the bypasses of a protected route for its status, and the closures of an open one. `precedence::bypasses` finds them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::{
+    access::demands::{AUTHENTICATION, BYPASSED, add_bypasses},
+    installation::markers::REQUIRE_AUTHENTICATION,
+    model::{
+        common::messages,
+        precedence::{
+            bypasses::{Bypass, BypassCause, Closure},
+            sample_requests::SampleRequest,
+        },
+    },
+    objects::Key,
+    verdict::{Notice, RouteVerdict},
+};
+
+/// Makes the condition Authentication False for each parent with a bypass, and adds a warning.
+pub(super) fn report_bypasses(verdict: &mut RouteVerdict, route: &Key, bypasses: &[Bypass]) {
+    let mut first = None;
+    for (position, parent) in verdict.parents.iter_mut().enumerate() {
+        let own = bypasses.iter().filter(|one| one.parents.contains(&position));
+        let rules: BTreeSet<usize> = own.clone().map(|one| one.rule).collect();
+        let mut conditions = parent.conditions.iter_mut();
+        if let Some(condition) = conditions.find(|one| one.type_ == AUTHENTICATION && !rules.is_empty()) {
+            let sentences: Vec<String> = own.map(|one| describe_bypass(one, route)).collect();
+            first = first.or_else(|| sentences.first().cloned());
+            *condition = add_bypasses(condition, &rules, &messages::list(sentences));
+        }
+    }
+    if let Some(message) = first {
+        let notice = Notice::warning(BYPASSED, messages::cut(message, 900));
+        verdict.notices = [&*verdict.notices, &[notice]].concat().into();
+    }
+}
+
+fn describe_bypass(bypass: &Bypass, route: &Key) -> String {
+    let is_own = bypass.open_route.namespace == route.namespace;
+    let open = format!("rule {} of {}", bypass.open_rule, bypass.open_route.route_title());
+    let fact = match &bypass.request {
+        Some(request) => format!(
+            "{} matches rule {}, but the open {open} gets it",
+            messages::cut(describe_request(bypass, request, is_own), 250),
+            bypass.rule
+        ),
+        None => format!(
+            "the open {open} may get requests of rule {}, and their regular expressions are too complex to tell",
+            bypass.rule
+        ),
+    };
+    let own_step = match bypass.cause {
+        BypassCause::OtherListener => "serve this route on that listener too, or ",
+        BypassCause::OtherHost => "name that host in this route too, or ",
+        BypassCause::EarlierMatch => "",
+    };
+    let step = if is_own { "give" } else { "ask its owner to give" };
+    format!(
+        "{fact} ({own_step}{step} that rule an AuthenticationFilter, with anonymous if it is meant to be open)"
+    )
+}
+
+/// The values that another namespace's rule matches may be its secrets, so only `is_own` shows values.
+fn describe_request(bypass: &Bypass, request: &SampleRequest, is_own: bool) -> String {
+    let host = bypass.host.as_deref().unwrap_or("*.example").replace('*', "any");
+    let mut url = match bypass.entrance {
+        (false, 80) => format!("http://{host}"),
+        (true, 443) => format!("https://{host}"),
+        (false, port) => format!("http://{host}:{port}"),
+        (true, port) => format!("https://{host}:{port}"),
+    };
+    url.push_str(&request.path);
+    for (index, (name, value)) in request.query.iter().enumerate() {
+        url.extend([
+            if index == 0 { "?" } else { "&" },
+            name,
+            "=",
+            if is_own { value } else { "…" },
+        ]);
+    }
+    let mut text = format!("{} {url}", request.method.as_str().to_uppercase());
+    for (name, value) in &request.headers {
+        text.extend([" with ", name, ": ", if is_own { value } else { "…" }]);
+    }
+    text
+}
+
+/// Lists each rule that has closures, with the reason.
+pub(super) fn describe_closures(closures: &[&Closure], is_ranked: bool) -> Vec<(usize, String)> {
+    let mut rules: BTreeMap<usize, &Closure> = BTreeMap::new();
+    for closure in closures {
+        rules.entry(closure.open.position.0).or_insert(closure);
+    }
+    let scope = if is_ranked {
+        "those requests"
+    } else {
+        "all requests for the rule's path"
+    };
+    let reasons = rules.into_iter().map(|(rule, closure)| {
+        let why = format!(
+            "spec.rules[{rule}]: the rule is open, and would get requests that {} protects with the annotation \
+             {REQUIRE_AUTHENTICATION}, on {}, path {}; {scope} answer 500 until you give it an AuthenticationFilter, with \
+             anonymous if it is meant to be open",
+            closure.protected_route.route_title(),
+            messages::host(closure.host.as_deref().or(closure.open.host.as_deref())),
+            closure.matched.path,
+        );
+        (rule, why)
+    });
+    reasons.collect()
+}

@@ -362,7 +362,7 @@ impl Sites {
         let Some(site) = site.filter(|_| arrives) else {
             return Err(unreachable_error());
         };
-        let writes = request.method() != http::Method::GET;
+        let writes = request.method() != http::Method::GET && url.path() != "/tyk/debug";
         let call = format!("{} {}", request.method(), url.path());
         let onward = convert_request(&request);
         let mut under_way = UnderWay {

@@ -160,6 +160,8 @@ fn histories_with_authentication_filters_break_no_rule() {
         "protection.filter",
         "protection.demand",
         "protection.policy",
+        "protection.closure",
+        "protection.shared",
     ] {
         assert!(told.contains(rule), "{rule} is not judged: {told}");
     }

@@ -1,6 +1,7 @@
-//! The histories with AuthenticationFilters, in which every route demands authentication from its creation on. `steps` draws
+//! The histories with AuthenticationFilters, in which each route but a neighbour demands authentication from its creation on. `steps` draws
 //! them and `rules` judges them. They have seeds of their own, so they change no other history.
 
+mod neighbours;
 mod rules;
 mod steps;
 

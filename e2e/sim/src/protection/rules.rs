@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::{NAMESPACE, OWN_HEADER, RULES, has_filters};
+use super::{NAMESPACE, OWN_HEADER, RULES, has_filters, neighbours};
 use crate::{oracle::Judgement, world::World};
 
 fn text(value: &Value) -> &str {
@@ -161,7 +161,10 @@ pub fn judge_end(world: &World) -> Judgement {
         );
     }
     let mut has_kept = false;
-    for route in world.server.list("HTTPRoute", NAMESPACE) {
+    neighbours::judge_neighbours(world, &documents, &mut judgement);
+    let mut routes = world.server.list("HTTPRoute", NAMESPACE);
+    routes.retain(|route| !text(&route["metadata"]["name"]).starts_with(neighbours::PREFIX));
+    for route in routes {
         has_kept |= judge_route(world, &route, &documents, &mut judgement);
     }
     if !has_kept {

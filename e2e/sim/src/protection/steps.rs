@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::{NAMESPACE, OWN_HEADER, RULES};
+use super::{NAMESPACE, OWN_HEADER, RULES, neighbours};
 use crate::{
     history::{self, Action, History, Step, Target},
     outside::Mood,
@@ -24,7 +24,10 @@ fn build_object(version: &str, kind: &str, name: &str, spec: &Value) -> Value {
 }
 
 fn build_platform(has_demand: bool) -> [Value; 2] {
-    let ports = RULES.map(|(_, port)| json!({"name": format!("p{port}"), "port": port}));
+    let ports = RULES.iter().map(|(_, port)| *port).chain([neighbours::PORT]);
+    let ports: Value = ports
+        .map(|port| json!({"name": format!("p{port}"), "port": port}))
+        .collect();
     let listeners = json!([{"name": "web", "protocol": "HTTP", "port": 80}]);
     let mut gateway = build_object(
         GATEWAY_API,
@@ -154,7 +157,15 @@ pub fn write(seed: u64) -> History {
     };
     let platform = build_platform(has_gateway_demand);
     let mut actions = Vec::from(platform.map(|object| Action::Create { user: "user", object }));
+    let mut beside = (extensions && !has_gateway_demand).then(|| Random::seeded(!seed));
+    actions.extend(beside.iter().flat_map(|_| neighbours::prepare()));
     for _ in 0..author.random.between(25, 50) {
+        if let Some(random) = &mut beside
+            && random.chance(1, 4)
+        {
+            let route = *random.pick(&ROUTES);
+            actions.extend(neighbours::draw_change(random, route));
+        }
         if author.random.chance(1, 8) {
             actions.push(author.draw_trouble());
         }

@@ -40,6 +40,7 @@ mod tyk_managed;
 mod tyk_many_sites;
 mod tyk_production;
 mod tyk_protected;
+mod tyk_providers;
 mod tyk_quick_start;
 mod tyk_rollback;
 mod tyk_week;

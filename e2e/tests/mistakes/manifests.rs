@@ -20,6 +20,8 @@ pub(super) enum Setup {
     Filter,
     /// A definition protects the route, which demands that.
     Definition,
+    /// Like `Filter`. The Gateway demands authentication, and the client also needs the rule that is open on purpose.
+    Anonymous,
     ListenerSet,
     Https,
     Grpc,
@@ -65,6 +67,7 @@ pub(super) enum Piece {
     Backend,
     Grant,
     Filter,
+    AnonymousFilter,
     Document,
     Definition,
     Route,
@@ -160,6 +163,7 @@ impl Manifests<'_> {
             }
             Setup::Ingress => return [&[IngressClass][..], &garage].concat(),
             Setup::Definition => &[Document, Definition],
+            Setup::Anonymous => &[AnonymousFilter, Filter],
             Setup::ListenerSet => &[ListenerSet, Filter],
             Setup::Https => &[Certificate, Filter],
             Setup::OwnTyk => &[Credential, Entrance, Context, Class, Filter],
@@ -221,7 +225,7 @@ impl Manifests<'_> {
             Gateway => (GATEWAY_API, "Gateway"),
             ListenerSet => (GATEWAY_API, "ListenerSet"),
             Grant => ("gateway.networking.k8s.io/v1beta1", "ReferenceGrant"),
-            Filter => ("routewright.dev/v1alpha1", "AuthenticationFilter"),
+            Filter | AnonymousFilter => ("routewright.dev/v1alpha1", "AuthenticationFilter"),
             Document | ClientAuthority | BackendAuthority => ("v1", "ConfigMap"),
             BackendPolicy => (GATEWAY_API, "BackendTLSPolicy"),
             Definition => (TYK_API, "TykOasApiDefinition"),
@@ -254,6 +258,9 @@ impl Manifests<'_> {
             } else {
                 &self.around.apps
             });
+        }
+        if piece == Gateway && self.setup == Setup::Anonymous {
+            object["metadata"]["annotations"] = json!({"routewright.dev/require-authentication": "true", "routewright.dev/allow-anonymous": "true"});
         }
         let parts = [
             Self::build_tls,
@@ -358,8 +365,9 @@ impl Manifests<'_> {
         Some(json!({"spec": spec}))
     }
 
-    fn refer_to_filter(&self) -> Value {
-        let filter = json!({"group": "routewright.dev", "kind": "AuthenticationFilter", "name": self.name(Piece::Filter)});
+    fn refer_to(&self, filter: Piece) -> Value {
+        let filter =
+            json!({"group": "routewright.dev", "kind": "AuthenticationFilter", "name": self.name(filter)});
         json!([{"type": "ExtensionRef", "extensionRef": filter}])
     }
 
@@ -373,7 +381,7 @@ impl Manifests<'_> {
             _ => json!({"path": {"value": "/test.Echo"}}),
         };
         let protected =
-            json!({"matches": [matched], "filters": self.refer_to_filter(), "backendRefs": [backend]});
+            json!({"matches": [matched], "filters": self.refer_to(Piece::Filter), "backendRefs": [backend]});
         let parents = match self.setup {
             Setup::ListenerSet => self.list(
                 Piece::ListenerSet,
@@ -384,6 +392,9 @@ impl Manifests<'_> {
         };
         let mut route =
             json!({"spec": {"parentRefs": parents, "hostnames": [self.host()], "rules": [protected, open]}});
+        if self.setup == Setup::Anonymous {
+            route["spec"]["rules"][1]["filters"] = self.refer_to(Piece::AnonymousFilter);
+        }
         if self.setup == Setup::Definition {
             route["spec"]["rules"] = json!([open]);
             route["metadata"] = json!({"annotations": {"routewright.dev/require-authentication": "true"}});
@@ -404,6 +415,7 @@ impl Manifests<'_> {
                 return Some(json!({"data": {"oas": document.to_string()}}));
             }
             Piece::Filter => json!({"apiKey": {"header": "Authorization"}}),
+            Piece::AnonymousFilter => json!({"anonymous": {}}),
             Piece::Definition => json!({
                 "tykOAS": {"configmapRef": {"name": self.name(Piece::Document), "keyName": "oas"}},
                 "targetRefs": [{"group": GATEWAY_GROUP, "kind": "HTTPRoute", "name": self.name(Piece::Route)}]}),
@@ -451,7 +463,7 @@ impl Manifests<'_> {
                         "gateway": {"parentRefs": [{"name": self.name(Piece::Gateway)}]}}),
                 };
                 if self.setup == Setup::PrivateWebsite {
-                    exposure["gateway"]["filters"] = self.refer_to_filter();
+                    exposure["gateway"]["filters"] = self.refer_to(Piece::Filter);
                 }
                 json!({"clusterRef": cluster, "globalAlias": self.alias(), "deletionPolicy": "Retain",
                     "website": {"enabled": true}, "websiteExposure": exposure})

@@ -1,6 +1,6 @@
 //! The manual's page on a real site, on the cluster of `cargo demo --keep`: Garage, Traefik, rclone and curl.
 
-mod recipes;
+pub(crate) mod recipes;
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};

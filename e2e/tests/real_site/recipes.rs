@@ -10,7 +10,11 @@ use serde_json::json;
 
 use crate::contests::{apply, furnish, until};
 
-const CHROMIUM: Need = Need {
+/// The flags with which Chromium prints one page.
+pub(crate) const HEADLESS: &str = "--headless --no-sandbox --disable-gpu --no-proxy-server --disable-background-networking \
+    --disable-component-update --disable-features=HttpsUpgrades,HttpsFirstBalancedModeAutoEnable --dump-dom";
+
+pub(crate) const CHROMIUM: Need = Need {
     what: "chromium",
     package: "chromium",
     hint: "the browser",
@@ -53,9 +57,7 @@ impl Browser {
             ],
         );
         let (https, tyk) = (traefik.https, platform.tyk.public);
-        let fixed = "--headless --no-sandbox --disable-gpu --no-proxy-server --disable-background-networking \
-            --disable-component-update --disable-features=HttpsUpgrades,HttpsFirstBalancedModeAutoEnable --dump-dom";
-        let mut flags = Vec::from_iter(fixed.split_whitespace().map(str::to_owned));
+        let mut flags = Vec::from_iter(HEADLESS.split_whitespace().map(str::to_owned));
         flags.extend([
             format!("--user-data-dir={}", folder.join("profile").display()),
             format!("--ignore-certificate-errors-spki-list={}", digest.trim()),

@@ -2,6 +2,7 @@
 
 pub mod acme;
 pub mod argo_cd;
+pub mod keycloak;
 mod network;
 
 use std::fs;
@@ -30,7 +31,7 @@ pub const ROOT_DOMAIN: &str = ".example.test";
 /// The stand-in for Tyk takes names below `localhost` for loopback.
 const FLAGS: &str = "run --leader-elect=false --cluster-domain localhost --metrics-addr 127.0.0.1:0 --probe-addr 127.0.0.1:0 \
                      --enable-garage-buckets --enable-garage-keys --enable-ingress --enable-gateway-api --enable-tyk \
-                     --enable-tyk-policies --enable-tyk-sessions --tyk-extensions exact-path,data-planes,redirect-path";
+                     --enable-tyk-policies --enable-tyk-sessions --tyk-extensions exact-path,data-planes,redirect-path,cors";
 
 /// The addresses of a Tyk.
 #[derive(Debug, Clone, Copy)]
@@ -103,6 +104,8 @@ fn start_tyk(plane: &ControlPlane, secret: &str, network: SocketAddr) -> Result<
         processes.write("tyk.json", &config.to_string())?;
         command = sh::command(program, ["--conf", "tyk.json"]);
         command.env("HTTP_PROXY", format!("socks5://{network}"));
+        // Tyk fetches the keys of service accounts from the API server.
+        command.env("SSL_CERT_FILE", folder.join("pki/apiserver.crt"));
     } else {
         let flags = format!("--listen {} --data {}", addresses.control, addresses.public);
         command = sh::command(tyk::double()?, flags.split(' '));

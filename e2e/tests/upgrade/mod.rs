@@ -2,7 +2,7 @@
 //! in Kubernetes, Tyk and Garage; `records/NAME.announced` lists what an upgrade from there may write.
 //!
 //! `RECORD=VERSION cargo e2e test upgrade` adds the records of a version instead (see `recorder`).
-//! `REPLAY=NAME` replays only the records whose names begin with `NAME`.
+//! `REPLAY=NAME,NAME` replays only the records whose names begin with one of these.
 
 mod access;
 mod managed;
@@ -34,7 +34,10 @@ async fn the_operator_keeps_what_every_released_version_stored() {
                 "a released record is missing: {names:?}"
             );
             let start = std::env::var("REPLAY").unwrap_or_default();
-            let names: Vec<_> = names.iter().filter(|name| name.starts_with(&start)).collect();
+            let names: Vec<_> = names
+                .iter()
+                .filter(|name| start.split(',').any(|one| name.starts_with(one)))
+                .collect();
             assert!(!names.is_empty(), "REPLAY={start} selects no record");
             for name in names {
                 if name.ends_with("-managed") {

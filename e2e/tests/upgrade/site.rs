@@ -172,7 +172,9 @@ fn is_healthy(object: &Value) -> bool {
         } else {
             "True"
         };
-        condition["status"] == wanted && condition["observedGeneration"] == object["metadata"]["generation"]
+        // The provider that the records name does not exist.
+        (condition["status"] == wanted || condition["type"] == "KeysAvailable")
+            && condition["observedGeneration"] == object["metadata"]["generation"]
     };
     !conditions.is_empty() && conditions.iter().all(is_good)
 }

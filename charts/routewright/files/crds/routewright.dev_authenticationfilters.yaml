@@ -22,6 +22,9 @@ spec:
     - jsonPath: .status.conditions[?(@.type=="Accepted")].reason
       name: Reason
       type: string
+    - jsonPath: .status.conditions[?(@.type=="KeysAvailable")].reason
+      name: Keys
+      type: string
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
@@ -35,6 +38,10 @@ spec:
           spec:
             description: Desired state of an AuthenticationFilter.
             properties:
+              anonymous:
+                description: "Admits every request: the rule is open on purpose. A Gateway that demands authentication must allow that."
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               apiKey:
                 description: >-
                   Admits requests with the key of a TykSession whose SecurityPolicy names the
@@ -71,7 +78,9 @@ spec:
                 description: Admits requests with a valid JSON Web Token in the header `Authorization`.
                 properties:
                   audiences:
-                    description: The claim `aud` must hold one of these.
+                    description: >-
+                      The claim `aud` must hold one of these. Leave it out only if `requiredClaims`
+                      names the client, by `oneOf` on `azp`, `client_id`, `appid` or `cid`.
                     items:
                       maxLength: 2048
                       minLength: 1
@@ -103,6 +112,11 @@ spec:
                       x-kubernetes-preserve-unknown-fields: true
                     maxItems: 16
                     type: array
+                  cookie:
+                    description: A cookie that may hold the token in place of the header.
+                    maxLength: 256
+                    pattern: ^[A-Za-z0-9_-]+$
+                    type: string
                   issuer:
                     description: The claim `iss` must equal this text.
                     maxLength: 2048
@@ -141,6 +155,13 @@ spec:
                     - rate
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
+                  query:
+                    description: >-
+                      A query parameter that may hold the token in place of the header, as a
+                      browser's WebSocket needs.
+                    maxLength: 256
+                    pattern: ^[A-Za-z0-9][A-Za-z0-9_-]*$
+                    type: string
                   requiredClaims:
                     description: A token must pass every entry.
                     items:
@@ -155,9 +176,11 @@ spec:
                           minItems: 1
                           type: array
                         name:
-                          description: The name of the claim. Dots lead into an object, as in `realm_access.roles`.
+                          description: >-
+                            The name of the claim. Dots lead into an object, as in `realm_access.roles`,
+                            and `\.` is a dot of a name. A URL is one name.
                           maxLength: 256
-                          pattern: ^[A-Za-z_][A-Za-z0-9_]*(\.[A-Za-z_][A-Za-z0-9_]*)*$
+                          pattern: ^([A-Za-z0-9_:/.-]|\\\.)+$
                           type: string
                         oneOf:
                           description: >-
@@ -201,7 +224,6 @@ spec:
                     - ECDSA
                     type: string
                 required:
-                - audiences
                 - issuer
                 - jwksURI
                 type: object
@@ -212,8 +234,8 @@ spec:
             type: object
             x-kubernetes-preserve-unknown-fields: true
             x-kubernetes-validations:
-            - message: spec needs exactly one of jwt and apiKey
-              rule: has(self.jwt) != has(self.apiKey)
+            - message: spec needs exactly one of jwt, apiKey and anonymous
+              rule: "(has(self.jwt) ? 1 : 0) + (has(self.apiKey) ? 1 : 0) + (has(self.anonymous) ? 1 : 0) == 1"
           status:
             default:
               observedGeneration: -1
@@ -222,7 +244,8 @@ spec:
               conditions:
                 description: >-
                   Latest observations, one per type. `Accepted` tells whether routes can use the
-                  filter; each route reports its traffic.
+                  filter, and `KeysAvailable` whether Tyk can read the issuer's keys. Each route
+                  reports its traffic.
                 items:
                   properties:
                     lastTransitionTime:

@@ -23,10 +23,12 @@ pub(super) struct TimedCheck {
     pub(super) next: Instant,
 }
 
+type SharedCheck = Arc<OnceCell<TimedCheck>>;
+
 pub(super) struct KeySetChecker {
     sync: Arc<Fleets>,
     /// By the digest of a Tyk and the keys. Filters that come during a check wait for it.
-    checks: Mutex<BTreeMap<(String, KeySource), Arc<OnceCell<TimedCheck>>>>,
+    checks: Mutex<BTreeMap<(String, KeySource), SharedCheck>>,
 }
 
 impl KeySetChecker {

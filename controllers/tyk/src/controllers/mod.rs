@@ -23,6 +23,7 @@ pub mod gatewayclass;
 mod handover;
 mod handshakes;
 pub mod httproute;
+mod indexed_routes;
 mod key_sets;
 pub mod last_served;
 mod listenerset;

@@ -1,6 +1,6 @@
 //! Registers the controllers of Gateway API on Tyk, and connects the index to their queues. No decision lives here.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use futures::FutureExt;
 use parking_lot::Mutex;
@@ -23,6 +23,7 @@ use super::{
     handover::record_lost,
     handshakes::Handshakes,
     httproute::{self, RouteController, RouteEffects, RouteKind},
+    indexed_routes::IndexedRoutes,
     key_sets::KeySetChecker,
     listenerset::{self, ListenerSetController},
     managed::{self, ManagedController},
@@ -45,8 +46,7 @@ use crate::{
     },
     installation::extension::Extension,
     objects::{Key, Kind},
-    sync::{Fleets, Routes},
-    verdict::Connection,
+    sync::Fleets,
 };
 
 /// Feature of everything but definitions.
@@ -554,47 +554,6 @@ async fn report_served(api: ApiKind, kind: Kind, context: Context, index: Index)
         if changed.changed().await.is_err() {
             return;
         }
-    }
-}
-
-/// The routes of the cluster, used to find APIs whose route is gone.
-struct IndexedRoutes {
-    index: Index,
-    controller: String,
-    board: Option<PolicyBoard>,
-}
-
-impl Routes for IndexedRoutes {
-    fn installation(&self) -> Option<(String, String)> {
-        Some((self.index.cluster()?, self.controller.clone()))
-    }
-    fn exists(&self, route: &Key) -> Option<bool> {
-        match route.find_policy() {
-            Some(policy) => self.board.as_ref()?.exists(&policy),
-            None => self.index.exists(route),
-        }
-    }
-    fn has_policies(&self) -> bool {
-        self.board.is_some()
-    }
-    fn is_held(&self, route: &Key) -> bool {
-        self.index.is_route_held(route)
-    }
-
-    fn is_resuming(&self, route: &Key) -> bool {
-        matches!(self.index.route(route), crate::index::Answer::Known(verdict) if verdict.keep.is_empty())
-    }
-
-    fn leads_to(&self, connection: &Connection) -> bool {
-        let same = |led: &Arc<Connection>| led.mode == connection.mode && led.tyk() == connection.tyk();
-        self.index.is_context_in_use(&connection.context) || self.index.connections().iter().any(same)
-    }
-    fn list_served(&self, connection: &Connection) -> Option<BTreeSet<Key>> {
-        let mut served = self.index.list_served(connection)?;
-        if let Some(board) = &self.board {
-            served.extend(board.list_served(connection, &self.controller)?);
-        }
-        Some(served)
     }
 }
 

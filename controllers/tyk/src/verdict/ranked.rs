@@ -358,6 +358,8 @@ pub struct Selector {
     pub dispatcher: String,
     /// The first branch that fits applies.
     pub branches: Vec<Branch>,
+    /// The methods outside OpenAPI get no branch, because they would miss a protected one and take an open one.
+    pub refuses_other_methods: bool,
     /// A pattern for the path without its first slash. Other requests never reach the selector.
     pub paths: Option<String>,
 }
@@ -383,7 +385,7 @@ impl Selector {
     }
 
     /// Returns the branch for methods outside OpenAPI, for which Tyk tests no condition. They must not step around a rule
-    /// for some paths, which may have stronger authentication. A client can leave out a header or a parameter anyway.
+    /// for some paths, which may have stronger authentication.
     pub fn find_default(&self) -> Option<&Branch> {
         let is_about_path = |check: &RequestCheck| {
             matches!(
@@ -394,7 +396,7 @@ impl Selector {
         let mut branches = self.branches.iter().filter(|branch| branch.method.is_none());
         branches
             .find(|branch| branch.checks.is_empty() || branch.checks.iter().any(is_about_path))
-            .filter(|branch| branch.checks.is_empty())
+            .filter(|branch| branch.checks.is_empty() && !self.refuses_other_methods)
     }
 }
 

@@ -23,6 +23,11 @@ pub(super) fn check_closures(snapshot: &Snapshot, namespace: &str) -> Vec<Link> 
     if let Some(why) = input.unseen.first() {
         return vec![Link::unknown(SUBJECT, why)];
     }
+    let scope = if input.settings.is_some() {
+        ""
+    } else {
+        " without extensions; the operator's own are unknown"
+    };
     let settings = input.settings.unwrap_or_else(|| Settings {
         has_policies: true,
         ..Settings::default()
@@ -38,7 +43,7 @@ pub(super) fn check_closures(snapshot: &Snapshot, namespace: &str) -> Vec<Link> 
         .map(|event| Link::warning(event.object, "WouldClose", event.message).with_remedy(REMEDY))
         .collect();
     if links.is_empty() {
-        links.push(Link::ok(SUBJECT, "this version closes none"));
+        links.push(Link::ok(SUBJECT, format!("this version closes none{scope}")));
     }
     links
 }

@@ -1,10 +1,10 @@
 //! Reads from the status of a route what each of its rules demands of a client. Pure.
 
-use routewright_tyk::access::demands::{AUTHENTICATION, read_demands};
+use routewright_tyk::access::demands::{AUTHENTICATION, BYPASSED, read_demands};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::conditions::find_condition;
+use super::{conditions::find_condition, link::Link};
 use crate::cli::snapshot::Fields;
 
 /// What one rule demands on one parent.
@@ -43,6 +43,18 @@ impl RuleDemands {
 
 /// The heading of a table of rules.
 pub const HEADING: &str = "ROUTE PARENT RULE PATHS DEMANDS";
+
+/// Reports a protected route whose status says that `open` gets some of its requests.
+pub(super) fn find_bypass(protected: &Value, open: &Value) -> Option<Link> {
+    let parents = protected.items("status.parents").iter();
+    let mut conditions =
+        parents.filter_map(|entry| find_condition(entry.items("conditions"), AUTHENTICATION));
+    let name = format!("of {} ", open.title());
+    let found =
+        conditions.find(|one| one.text("reason") == BYPASSED && one.text("message").contains(&name))?;
+    (protected.title() != open.title())
+        .then(|| Link::warning(protected.title(), BYPASSED, found.text("message")))
+}
 
 fn list_paths(rule: &Value) -> Vec<String> {
     let matches = rule.items("matches").iter();

@@ -327,8 +327,9 @@ fn add_documents(chain: &mut Chain<'_>, route: &Value, class: &Value) {
             (found, []) => Link::ok(
                 subject,
                 format!(
-                    "{} serves {found} of {}",
+                    "{} serves {found}{} of {}",
                     reply.text("url"),
+                    if found < ids.len() as u64 { " in a sample" } else { "" },
                     count_noun(ids.len(), "recorded API")
                 ),
             ),

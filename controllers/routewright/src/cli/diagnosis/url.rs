@@ -5,6 +5,7 @@ use serde_json::Value;
 
 use super::{
     bucket::find_owning_bucket,
+    demands::find_bypass,
     entrance::read_scheme,
     extensions::list_if_relevant,
     gateway::is_tyk_class,
@@ -291,6 +292,8 @@ pub(super) fn find_destination<'a>(
             .flat_map(list_hostnames);
         NoDestination::UnknownHost(find_nearest(&request.host, known).map(str::to_owned))
     })?;
+    let bypassed = routes.iter().filter_map(|route| find_bypass(route, found.object));
+    found.links.extend(bypassed.take(MAX_LOSERS));
     found.object = find_owning_bucket(snapshot, found.object).unwrap_or(found.object);
     Ok(found)
 }

@@ -145,3 +145,24 @@ async fn check_lists_the_open_rule_that_a_demand_closes() {
         ],
     );
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn why_names_the_protected_route_whose_requests_the_route_of_a_url_gets() {
+    let terminal = Terminal::new().await;
+    add_front(&terminal, "v1.36.3").await;
+    accept_platform(&terminal);
+    let fact = "GET http://shop.test/ matches rule 0, but the open rule 0 of HTTPRoute shop/r1 gets it";
+    add_route(
+        &terminal,
+        0,
+        condition("routewright.dev/Authentication", "False", "Bypassed", fact),
+    );
+    add_route(&terminal, 1, condition("Accepted", "True", "Accepted", ""));
+    for (name, host) in [("r0", "*.test"), ("r1", "shop.test")] {
+        terminal
+            .server
+            .edit("HTTPRoute", "shop", name, json!({"spec": {"hostnames": [host]}}));
+    }
+    let printed = terminal.run("why http://shop.test/ --no-probe -o json").await;
+    assert!(printed.json().to_string().contains(fact));
+}

@@ -267,7 +267,8 @@ impl Set<'_> {
             let mut protected = self.list_matching(&request, Access::Protected);
             // Only the demand of a route is a promise about the rules of its namespace.
             protected.retain(|(route, _)| {
-                route.has_demand || self.list_messages(route, "Authentication", false).is_empty()
+                let mut types = ["Accepted", "Authentication"].into_iter();
+                route.has_demand || types.all(|type_| self.list_messages(route, type_, false).is_empty())
             });
             if protected.is_empty() {
                 continue;
@@ -432,9 +433,12 @@ fn play(site: &mut Site, seeds: Range<u64>) {
     assert!(reported > count / 10 && closed > 0 && reported + closed < count);
 }
 
-/// `BYPASS_SETS` is the number of sets. A Tyk Gateway plays the first 200.
+/// `BYPASS_SETS` is the number of sets, and `BYPASS_FROM` the first seed. A Tyk Gateway plays 200 sets.
 #[test]
 fn a_protected_route_is_enforced_exactly_if_no_open_rule_gets_its_requests() {
-    let sets = std::env::var("BYPASS_SETS").map_or(40, |number| number.parse().unwrap());
-    on_each_gateway("all", |site| play(site, 0..if site.is_real { 200 } else { sets }));
+    let [first, sets] = [("BYPASS_FROM", 0), ("BYPASS_SETS", 40)]
+        .map(|(name, default)| std::env::var(name).map_or(default, |number| number.parse().unwrap()));
+    on_each_gateway("all", |site| {
+        play(site, first..first + if site.is_real { 200 } else { sets })
+    });
 }

@@ -120,6 +120,38 @@ fn an_open_neighbour_is_reported_then_closed_by_the_demand_and_then_open_on_purp
     });
 }
 
+#[test]
+fn a_method_outside_openapi_does_not_pass_a_protected_condition_for_an_open_rule() {
+    on_each_tyk(&json!({}), |site| {
+        add_filters(site);
+        let send = |method, path| {
+            let headers = [("Host", "shop.test"), ("X-Admin", "1")];
+            wire::send(([127, 0, 0, 1], site.http).into(), method, path, &headers, b"").status
+        };
+        site.server
+            .create(build_route("open", &["shop.test"], "{}", None));
+        site.await_anonymous("/api", 200);
+        for condition in [
+            "headers: [{name: X-Admin, value: '1'}]",
+            "queryParams: [{name: admin, value: '1'}]",
+        ] {
+            let matched = format!("{{path: {{value: /api}}, {condition}}}");
+            site.server
+                .create(build_route("safe", &["shop.test"], &matched, Some("keys")));
+            site.await_condition("safe", DEMANDS, "Enforced");
+            await_status(site, "/api?admin=1", &[("X-Admin", "1")], 401);
+            assert_eq!(
+                ["PROPFIND", "get"].map(|method| send(method, "/api?admin=1")),
+                [404; 2]
+            );
+            assert_eq!(send("PROPFIND", "/files"), 200);
+            assert_eq!(site.get_path("/api", &[]).status, 200);
+            site.server.delete("HTTPRoute", "shop", "safe");
+            site.await_gone("HTTPRoute", "safe");
+        }
+    });
+}
+
 /// Gives the Gateway the listeners `one` and `two`. The requests of [`Operated::get_path`] reach `one`.
 fn open_second_listener(site: &Operated) {
     let ports = json!([

@@ -505,7 +505,12 @@ fn the_status_tells_what_each_rule_demands_and_why_it_is_closed() {
     let redirect = "[{filters: [{type: RequestRedirect, requestRedirect: {hostname: b.test, path: {type: ReplaceFullPath, replaceFullPath: /new}}}]}]";
     let wrong_kind =
         "[{type: ExtensionRef, extensionRef: {group: routewright.dev, kind: Authentication, name: keys}}]";
-    for extensions in ["all", ""] {
+    let equal = shared.replace("matches: [{method: POST}], ", "");
+    let clash = "rule 0: closed; rule 1: closed; rule 2: nothing";
+    for (extensions, on_one_path) in [
+        ("all", "shop/keys); rule 1: nothing; rule 2: nothing"),
+        ("", clash),
+    ] {
         for (rules, annotations, wanted) in [
             (
                 two,
@@ -540,13 +545,10 @@ fn the_status_tells_what_each_rule_demands_and_why_it_is_closed() {
                 json!({}),
                 "rule 0: closed; rule 1: nothing",
             ),
+            (shared, json!({}), on_one_path),
+            (&equal, json!({}), clash),
             (
-                shared,
-                json!({}),
-                "rule 0: closed; rule 1: closed; rule 2: nothing",
-            ),
-            (
-                shared,
+                &equal,
                 json!({}),
                 "spec.rules[1] has path / too, and another authentication",
             ),
@@ -594,4 +596,15 @@ fn the_definition_of_a_shared_gateway_names_the_policy_beside_each_route() {
             [wanted]
         );
     }
+}
+
+#[test]
+fn a_protected_rule_that_an_open_expression_of_its_route_hides_is_bypassed() {
+    let rules = "[{matches: [{path: {type: RegularExpression, value: '(?i)/.*'}}], backendRefs: WEB},
+        {matches: [{path: {type: RegularExpression, value: '(?i)/api'}}], filters: FILTER, backendRefs: WEB}]";
+    let found = judge(&mut Cluster::new("all"), rules, json!({}));
+    assert!(
+        found.contains("Authentication=Bypassed: rule 0: nothing; rule 1: dropped; GET "),
+        "{found}"
+    );
 }

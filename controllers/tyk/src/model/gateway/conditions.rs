@@ -72,9 +72,7 @@ pub(in crate::model) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &Cla
     let is_programmed = programmed.status == true.into();
     listener::report_kept(&listeners, &mut programmed);
     let (verdicts, mut facts) = listeners.into_iter().map(|l| (l.verdict, l.facts)).unzip();
-    let sets = sets
-        .into_iter()
-        .map(|set| set.finish(key, is_programmed, &mut facts));
+    let sets = (sets.into_iter()).map(|set| set.finish(key, is_programmed, &mut facts));
     let (client_certificate, of_tls) = judge_tls(view, gateway, refused.is_some());
     let mut answer = GatewayAnswer {
         accepted: accepted.message.clone(),
@@ -106,15 +104,20 @@ pub(in crate::model) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &Cla
             requires_authentication: gateway.requires_authentication,
             allows_acme: gateway.allows_acme,
             allows_anonymous: gateway.allows_anonymous,
-            stray_demand: (own.filter(|own| own.has_stray_demand))
-                .map(|own| format!("OperatorContext {}", own.key))
-                .or_else(|| class.stray_demand.clone()),
+            stray_demand: find_stray_demand(own, class),
             client_certificate,
             listeners: facts,
         },
     };
     answer.verdict.ports = port_apis::take_ports(&mut answer.facts);
     answer
+}
+
+/// Names an object around the Gateway that has the demand for authentication, where it has no effect.
+fn find_stray_demand(own: Option<&OperatorContext>, class: &ClassFacts) -> Option<String> {
+    own.filter(|own| own.has_stray_demand)
+        .map(|own| format!("OperatorContext {}", own.key))
+        .or_else(|| class.stray_demand.clone())
 }
 
 fn report_static_addresses(

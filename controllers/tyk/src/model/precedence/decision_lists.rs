@@ -10,7 +10,7 @@ use std::{
     sync::Arc,
 };
 
-use super::{claims::Claimant, place::Place, server_names::ServerNames};
+use super::{claims::Claimant, place::Place, presences::Access, server_names::ServerNames};
 use crate::{
     model::common::maps::set_entry,
     objects::{
@@ -77,12 +77,17 @@ pub(in crate::model) struct Contribution {
     pub(in crate::model) is_server_name: bool,
     /// It closes some requests of the match at `position`, and comes right before that. The number tells such closures apart.
     pub(in crate::model) closure: Option<u8>,
+    pub(in crate::model) access: Access,
     pub(in crate::model) pattern: Option<Box<PathPattern>>,
 }
 
 impl Contribution {
     fn list_checks(&self) -> impl Iterator<Item = &RequestCheck> {
         self.branches.iter().flat_map(|branch| &branch.checks)
+    }
+
+    fn protects_any_method(&self) -> bool {
+        self.access == Access::Protected && self.branches.iter().any(|branch| branch.method.is_none())
     }
 
     /// Returns the regular expression of a match that has a selector for that expression alone, above the place's other APIs.
@@ -128,6 +133,8 @@ pub(in crate::model) struct DecisionList {
     pub(in crate::model) branches: Vec<Branch>,
     /// The list reached [`FALL_THROUGH_LIMIT`], so requests for the matches that it lacks get 404.
     pub(in crate::model) is_cut: bool,
+    /// The last branch is open, and a protected match of its namespace comes first for any method.
+    pub(in crate::model) refuses_other_methods: bool,
 }
 
 /// The contributions of all routes.
@@ -347,6 +354,7 @@ impl Decisions {
             ..FALL_THROUGH_LIMIT
         };
         let (mut list, mut load) = (DecisionList::default(), Load::default());
+        let mut protected_namespaces = BTreeSet::new();
         for on_host in std::iter::once(place.clone()).chain(place.list_wider_hosts()) {
             // Longer paths of the selector's own host outrank the selector. Those of a wider host do not.
             let inside = (on_host.host != place.host).then(|| on_host.find_enclosed(&self.places));
@@ -374,8 +382,12 @@ impl Decisions {
                         return list;
                     }
                     let is_final = branches.last().is_none_or(Branch::is_unconditional);
+                    let namespace = &contribution.claimant.route.namespace;
+                    protected_namespaces.extend(contribution.protects_any_method().then_some(namespace));
                     list.branches.extend(branches);
                     if is_final {
+                        list.refuses_other_methods =
+                            contribution.access == Access::Open && protected_namespaces.contains(namespace);
                         return list;
                     }
                 }

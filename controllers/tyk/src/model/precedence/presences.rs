@@ -27,7 +27,7 @@ pub(in crate::model) struct RuleMatch {
     pub(in crate::model) position: (usize, usize),
     pub(in crate::model) matched: Match,
     pub(in crate::model) access: Access,
-    /// The Services of the rule.
+    /// The Services of the rule and of its mirrors.
     pub(in crate::model) services: Box<[Key]>,
 }
 

@@ -7,6 +7,7 @@ use super::{
     plans::derive_plan,
     rule_match::name_on_port,
 };
+use crate::model::precedence::presences::Access;
 use crate::{
     model::{
         precedence::{claims::Claimant, decision_lists::Contribution, place::Place},
@@ -58,6 +59,7 @@ fn build_contribution(site: &Arc<str>, host: &str, claimant: &Arc<Claimant>) -> 
         has_selector: false,
         is_server_name: false,
         closure: None,
+        access: Access::Harmless,
         pattern: None,
     }
 }

@@ -84,6 +84,7 @@ struct HostPlan<'a> {
     site: &'a Arc<str>,
     parents: Parents,
     claimant: Arc<Claimant>,
+    protection: &'a Protection<'a>,
     /// Whether a plan can be translated does not depend on its host, so only the first host's plans are tried.
     is_first: bool,
 }
@@ -220,23 +221,26 @@ impl<'a> Matching<'a> {
 
     /// Lists the matches on one port. Of two equal matches, the first one counts.
     fn list_choices(&self, port: Option<TykPort>) -> Vec<Choice<'_>> {
-        let (mut choices, mut seen) = (Vec::new(), BTreeSet::new());
+        let (mut choices, mut seen) = (self.list_all_choices(port), BTreeSet::new());
+        choices.retain(|choice| seen.insert(choice.name_match()));
+        choices
+    }
+
+    fn list_all_choices(&self, port: Option<TykPort>) -> Vec<Choice<'_>> {
+        let mut choices = Vec::new();
         for (index, by_port) in &self.actions {
             let Some((rule, actions)) = self.route.rules.get(*index).zip(by_port.get(&port)) else {
                 continue;
             };
             let rule = self.stand_ins.get(index).unwrap_or(rule);
             for (at, matched) in rule.matches.iter().enumerate() {
-                let choice = Choice {
+                choices.push(Choice {
                     position: (*index, at),
                     rule,
                     matched,
                     actions,
                     port,
-                };
-                if seen.insert(choice.name_match()) {
-                    choices.push(choice);
-                }
+                });
             }
         }
         choices
@@ -443,6 +447,7 @@ impl<'a> Matching<'a> {
                 ),
                 frame,
                 site,
+                protection,
                 parents: parents.as_slice().into(),
                 is_first: number == 0,
             };

@@ -12,13 +12,13 @@ use crate::{
     access::demands::{AUTHENTICATION, OutrankedRules},
     model::{
         common::messages,
-        precedence::decision_lists::{Decisions, FALL_THROUGH_LIMIT, PLACE_LIMIT},
+        precedence::decision_lists::{DecisionList, Decisions, FALL_THROUGH_LIMIT, PLACE_LIMIT},
         route::draft::Offer,
     },
     translate::{identity, identity_of},
     verdict::{
         ApiPlan, Notice, ParentVerdict, RouteVerdict,
-        ranked::{Branch, Entrance, Role, Selector},
+        ranked::{Entrance, Role, Selector},
     },
 };
 
@@ -89,7 +89,7 @@ pub(in crate::model) fn add_fronts(
             } else {
                 &mut of_others
             };
-            plans.extend(plan_selector(front, list.branches, paths));
+            plans.extend(plan_selector(front, list, paths));
         }
     }
     if !seen.is_empty() {
@@ -102,7 +102,7 @@ pub(in crate::model) fn add_fronts(
 }
 
 /// Completes the selector of a place, and plans its dispatcher.
-fn plan_selector(mut front: ApiPlan, branches: Vec<Branch>, paths: Option<String>) -> [ApiPlan; 2] {
+fn plan_selector(mut front: ApiPlan, list: DecisionList, paths: Option<String>) -> [ApiPlan; 2] {
     let [selector_key, dispatcher_key] = name_fronts(front.ranked.as_ref().map_or("", |ranked| &ranked.key));
     let selector = Arc::new(Selector {
         dispatcher: identity_of(
@@ -111,7 +111,8 @@ fn plan_selector(mut front: ApiPlan, branches: Vec<Branch>, paths: Option<String
             front.host.as_deref(),
             &dispatcher_key,
         ),
-        branches,
+        branches: list.branches,
+        refuses_other_methods: list.refuses_other_methods,
         paths,
     });
     let role = Role::Dispatcher(Arc::clone(&selector));

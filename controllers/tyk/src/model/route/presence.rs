@@ -20,11 +20,10 @@ pub(in crate::model) fn describe_match(
     matched: &Match,
     is_served: bool,
 ) -> RuleMatch {
-    let backends = route
-        .rules
-        .get(position.0)
-        .into_iter()
-        .flat_map(|rule| &rule.backends);
+    let backends = route.rules.get(position.0).into_iter().flat_map(|rule| {
+        let mirrors = rule.filters.mirrors.iter().map(|mirror| &mirror.backend);
+        rule.backends.iter().chain(mirrors)
+    });
     RuleMatch {
         position,
         matched: matched.clone(),

@@ -2,8 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use reconcile_kit::Condition;
+
 use crate::{
-    access::demands::{AUTHENTICATION, BYPASSED, add_bypasses},
+    access::demands::{AUTHENTICATION, BYPASSED, RuleDemand, add_bypasses, format_demands},
     installation::markers::REQUIRE_AUTHENTICATION,
     model::{
         common::messages,
@@ -12,19 +14,20 @@ use crate::{
             sample_requests::SampleRequest,
         },
     },
-    objects::Key,
-    verdict::{Notice, RouteVerdict},
+    objects::{HttpRoute, Key},
+    verdict::{Notice, ParentVerdict, RouteVerdict},
 };
 
 /// Makes the condition Authentication False for each parent with a bypass, and adds a warning.
-pub(super) fn report_bypasses(verdict: &mut RouteVerdict, route: &Key, bypasses: &[Bypass]) {
+pub(super) fn report_bypasses(verdict: &mut RouteVerdict, route: &HttpRoute, bypasses: &[Bypass]) {
     let mut first = None;
     for (position, parent) in verdict.parents.iter_mut().enumerate() {
         let own = bypasses.iter().filter(|one| one.parents.contains(&position));
         let rules: BTreeSet<usize> = own.clone().map(|one| one.rule).collect();
+        add_missing_demands(parent, route, &rules);
         let mut conditions = parent.conditions.iter_mut();
         if let Some(condition) = conditions.find(|one| one.type_ == AUTHENTICATION && !rules.is_empty()) {
-            let sentences: Vec<String> = own.map(|one| describe_bypass(one, route)).collect();
+            let sentences: Vec<String> = own.map(|one| describe_bypass(one, &route.meta.key)).collect();
             first = first.or_else(|| sentences.first().cloned());
             *condition = add_bypasses(condition, &rules, &messages::list(sentences));
         }
@@ -33,6 +36,25 @@ pub(super) fn report_bypasses(verdict: &mut RouteVerdict, route: &Key, bypasses:
         let notice = Notice::warning(BYPASSED, messages::cut(message, 900));
         verdict.notices = [&*verdict.notices, &[notice]].concat().into();
     }
+}
+
+/// A parent whose protected rules are all dropped has no condition about them, until one of them is `bypassed`.
+fn add_missing_demands(parent: &mut ParentVerdict, route: &HttpRoute, bypassed: &BTreeSet<usize>) {
+    let is_served = (parent.conditions.first()).is_some_and(|accepted| accepted.reason == "Accepted");
+    if bypassed.is_empty() || !is_served || parent.conditions.iter().any(|one| one.type_ == AUTHENTICATION) {
+        return;
+    }
+    let demands = (0..route.rules.len()).map(|rule| {
+        if bypassed.contains(&rule) {
+            RuleDemand::Dropped
+        } else {
+            RuleDemand::NOTHING
+        }
+    });
+    let message = format_demands(demands.map(|demand| demand.to_string()));
+    parent
+        .conditions
+        .push(Condition::new(AUTHENTICATION, false, BYPASSED, message));
 }
 
 fn describe_bypass(bypass: &Bypass, route: &Key) -> String {

@@ -54,6 +54,13 @@ enum Limit {
     CredentialInCookie,
 }
 
+const LOST_FORMS: &str = "form bodies that are chunked, above 10 MiB, or sent with GET or DELETE may be lost or get 500 (pass \
+    the token there instead of its claims)";
+const SORTED_QUERY: &str = "Tyk sorts and re-encodes the query when it removes the credential, and drops parameters with a \
+    semicolon (set keepCredential)";
+const WRONG_COOKIE: &str = "Tyk removes the first cookie whose name begins with that of the credential, which may be another one \
+    (set keepCredential, or choose a name with which no other cookie begins)";
+
 impl Limit {
     /// Says what happens to the requests for `path`, and what ends that.
     fn describe(self, path: &str, is_ranked: bool) -> String {
@@ -128,18 +135,9 @@ impl Limit {
                 "Tyk asks no client for the definition's clientCertificates (disable all extensions)"
             }
             Self::ClientAddress => CHOSEN_ADDRESS,
-            Self::FormsWithClaims => &format!(
-                "on {path}, form bodies that are chunked, above 10 MiB, or sent with GET or DELETE may be lost or get 500 (pass \
-                 the token there instead of its claims)"
-            ),
-            Self::CredentialInQuery => &format!(
-                "on {path}, Tyk sorts and re-encodes the query when it removes the credential, and drops parameters with a \
-                 semicolon (set keepCredential)"
-            ),
-            Self::CredentialInCookie => &format!(
-                "on {path}, Tyk removes the first cookie whose name begins with that of the credential, which may be another one \
-                 (set keepCredential, or choose a name with which no other cookie begins)"
-            ),
+            Self::FormsWithClaims => &format!("on {path}, {LOST_FORMS}"),
+            Self::CredentialInQuery => &format!("on {path}, {SORTED_QUERY}"),
+            Self::CredentialInCookie => &format!("on {path}, {WRONG_COOKIE}"),
         };
         format!("{self:?}: {sentence}")
     }

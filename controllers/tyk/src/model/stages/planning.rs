@@ -108,8 +108,7 @@ fn draft_guarded(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
     }
     let (mut gateways, policies) = (BTreeMap::new(), backend::list_policies(view, route));
     let unenforced = backend_tls::find_unenforced(view, &policies);
-    let mut notices = std::mem::take(&mut planner.notices);
-    let mut closer = new_planner();
+    let (mut notices, mut closer) = (std::mem::take(&mut planner.notices), new_planner());
     for Arrangement {
         gateway,
         rules,
@@ -123,14 +122,8 @@ fn draft_guarded(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
             .close_gateway(gateway, &draft, &protection)
             .unwrap_or(draft);
         add_warnings(gateway, &draft, &mut notices);
-        let closures = view.closures(own, &gateway.key);
-        notices.extend(
-            describe_closures(&closures, draft.is_ranked)
-                .into_iter()
-                .map(|(_, why)| (CLOSED_BY_DEMAND, why)),
-        );
         if protection.has_open_rule() {
-            notices.extend(warn_of_stray_demand(view, route, gateway));
+            notices.extend(warn_of_demands(view, route, gateway, draft.is_ranked));
         }
         gateways.insert(gateway.key.clone(), draft);
     }
@@ -147,6 +140,18 @@ fn draft_guarded(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
         deleting: route.meta.deleting,
         remembers: route.meta.deleting.then(|| remembered(view, route)).flatten(),
     })
+}
+
+/// Lists the warnings of a route with open rules: demands that close some of their requests, and one that has no effect.
+fn warn_of_demands(
+    view: &View<'_>,
+    route: &HttpRoute,
+    gateway: &GatewayFacts,
+    is_ranked: bool,
+) -> Vec<(&'static str, String)> {
+    let closures = describe_closures(&view.closures(&route.meta.key, &gateway.key), is_ranked);
+    let closed = closures.into_iter().map(|(_, why)| (CLOSED_BY_DEMAND, why));
+    closed.chain(warn_of_stray_demand(view, route, gateway)).collect()
 }
 
 fn add_warnings(facts: &GatewayFacts, draft: &DraftGateway, notices: &mut BTreeSet<(&'static str, String)>) {

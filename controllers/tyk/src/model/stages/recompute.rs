@@ -316,7 +316,9 @@ impl Model {
                 let verdict = Arc::make_mut(&mut answer.verdict);
                 let of_others = selectors::add_fronts(verdict, offers, &self.decisions);
                 declared_limits::declare(verdict, &of_others, &passing);
-                bypass_report::report_bypasses(verdict, &key, self.answers.bypasses.list_bypasses(&key));
+                if let Some(route) = self.store.routes.get(&key) {
+                    bypass_report::report_bypasses(verdict, route, self.answers.bypasses.list_bypasses(&key));
+                }
                 answer
             });
             let old = self.answers.routes.remove(&key);

@@ -64,7 +64,7 @@ async fn given_this_service_then_these_addresses() {
 }
 
 /// Events that follow from the objects alone; the others of the page are shown where they happen.
-const ELSEWHERE: [&str; 15] = [
+const ELSEWHERE: [&str; 20] = [
     // The framework's own, shown by its tests `adversity` and `status_lists`.
     "StatusNotWritten",
     "StatusTruncated",
@@ -83,6 +83,12 @@ const ELSEWHERE: [&str; 15] = [
     "IsolationIncomplete",
     // Shown by `tyk_extensions::protection`.
     "PathsClosed",
+    // Shown by `tyk_extensions::bypasses` and `providers`, and by the command `check`.
+    "Bypassed",
+    "ClosedByDemand",
+    "DemandIgnored",
+    "AdmitsStrangers",
+    "HeaderIgnored",
 ];
 
 /// Reason, objects, kind and name of the one that it is about, words of the message.

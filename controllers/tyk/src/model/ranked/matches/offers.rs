@@ -31,6 +31,7 @@ impl Matching<'_> {
             has_selector: matches!(front, Some(Front::Selector)),
             is_server_name: false,
             closure: None,
+            access: host.protection.find_access(choice.position.0),
             pattern: choice.find_pattern().map(Box::new),
         };
         let plan_front = |front: Front| {

@@ -6,7 +6,7 @@ use super::{Front, HostPlan, Matching};
 use crate::{
     model::{
         common::hostname,
-        precedence::presences::{Presence, RuleMatch},
+        precedence::presences::{Access, Presence, RuleMatch},
         ranked::{
             closures::{ClosedPart, list_closed_parts},
             isolation::Door,
@@ -36,7 +36,7 @@ impl Matching<'_> {
             .doors
             .keys()
             .take(1)
-            .flat_map(|port| self.list_choices(*port));
+            .flat_map(|port| self.list_all_choices(*port));
         let matches: Arc<[RuleMatch]> = choices
             .map(|choice| {
                 let is_served = !self.stand_ins.contains_key(&choice.position.0);
@@ -94,6 +94,7 @@ impl Matching<'_> {
                 if let Some(offer) = draft.offers.last_mut() {
                     let contribution = Arc::make_mut(&mut offer.contribution);
                     (contribution.specificity, contribution.closure) = (choice.specificity(), Some(number));
+                    contribution.access = Access::Protected;
                 }
             }
         }

@@ -1,5 +1,5 @@
 apiVersion: gateway.networking.k8s.io/v1
-date: "2026-12-31T13:16:49Z"
+date: "2026-12-31T21:58:17Z"
 gatewayAPIChannel: standard
 gatewayAPIVersion: v1.6.3
 implementation:

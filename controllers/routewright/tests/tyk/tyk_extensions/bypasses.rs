@@ -55,7 +55,9 @@ struct Pair {
 }
 
 #[rustfmt::skip]
-const PAIRS: [Pair; 5] = [
+const PAIRS: [Pair; 6] = [
+    Pair { hosts: &["*.test"], protected: "{path: {value: /api/admin}}", open: "{path: {type: RegularExpression, value: '(?i)/api(/.*)?'}}",
+        path: "/api/admin", headers: &[], spared: Some("/api/orders") },
     Pair { hosts: &["shop.test"], protected: "{path: {value: /api}}", open: "{headers: [{name: X-Canary, value: always}], path: {value: /api}}",
         path: "/api", headers: &[("X-Canary", "always")], spared: None },
     Pair { hosts: &["shop.test"], protected: "{path: {value: /}}", open: "{path: {type: RegularExpression, value: '(?i)/.*'}}",

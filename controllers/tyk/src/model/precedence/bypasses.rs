@@ -8,7 +8,7 @@ use std::{
 
 use super::{
     presences::{Access, HostedMatch, Presence, Presences, lies_in},
-    sample_requests::{SampleRequest, find_request, read_path_test},
+    sample_requests::{SampleRequest, find_request, read_path_test, takes_paths},
     sample_values::{Effort, TooHard, ValueTest},
 };
 use crate::{
@@ -56,11 +56,23 @@ pub(in crate::model) struct MatchAddress {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::model) struct Closure {
     pub(in crate::model) open: MatchAddress,
-    /// The protected match.
+    /// The protected match, without the tests that Tyk cannot add to those of the open one.
     pub(in crate::model) matched: Match,
     /// Its host, if that is narrower than the open one.
     pub(in crate::model) host: Option<Box<str>>,
     pub(in crate::model) protected_route: Key,
+    pub(in crate::model) protected_path: Box<str>,
+}
+
+impl Closure {
+    fn covers(&self, open: HostedMatch<'_>, host: Option<&str>) -> bool {
+        let (own, presence) = (&self.open, open.presence);
+        let has_host =
+            self.host.is_none() || host.is_some_and(|host| hostname::covers(self.host.as_deref(), host));
+        (&own.gateway, own.port, &own.host) == (&presence.claimant.gateway, presence.port, &presence.host)
+            && own.position == open.rule.position
+            && (has_host || !presence.is_ranked)
+    }
 }
 
 /// The results for one protected route.
@@ -121,28 +133,52 @@ impl Bypasses {
     /// Searches again for the unsettled routes. Returns the routes whose bypasses or closures have changed.
     pub(in crate::model) fn settle(&mut self) -> BTreeSet<Key> {
         let mut changed = BTreeSet::new();
-        for route in std::mem::take(&mut self.unsettled) {
-            let mut search = BypassSearch::default();
-            for presence in self.routes.get(&route).into_iter().flatten() {
-                search.visit(presence, &self.all);
+        // A closure may end the bypass of a third route. No closure depends on another, so the second round is the last.
+        while !self.unsettled.is_empty() {
+            let mut closed = BTreeSet::new();
+            for route in std::mem::take(&mut self.unsettled) {
+                let new = self.search_route(&route);
+                let old = self.findings.remove(&route).unwrap_or_default();
+                changed.extend((old.bypasses != new.bypasses).then(|| route.clone()));
+                for open in old.closures.keys().chain(new.closures.keys()) {
+                    closed.extend((old.closures.get(open) != new.closures.get(open)).then(|| open.clone()));
+                    self.set_closer(open, &route, new.closures.contains_key(open));
+                }
+                let is_empty = new.bypasses.is_empty() && new.closures.is_empty();
+                self.findings.extend((!is_empty).then_some((route, new)));
             }
-            let (old, new) = (self.findings.remove(&route).unwrap_or_default(), search.findings);
-            changed.extend((old.bypasses != new.bypasses).then(|| route.clone()));
-            for open in old.closures.keys().chain(new.closures.keys()) {
-                changed.extend((old.closures.get(open) != new.closures.get(open)).then(|| open.clone()));
-                let mut closers = self.closers.remove(open).unwrap_or_default();
-                closers.remove(&route);
-                closers.extend(new.closures.contains_key(open).then(|| route.clone()));
-                set_entry(
-                    &mut self.closers,
-                    open.clone(),
-                    (!closers.is_empty()).then_some(closers),
-                );
+            for open in &closed {
+                for presence in self.routes.get(open).cloned().unwrap_or_default() {
+                    self.unsettle_near(&presence);
+                }
             }
-            let is_empty = new.bypasses.is_empty() && new.closures.is_empty();
-            self.findings.extend((!is_empty).then_some((route, new)));
+            changed.extend(closed);
         }
         changed
+    }
+
+    fn search_route(&self, route: &Key) -> Findings {
+        let mut search = BypassSearch {
+            index: self,
+            findings: Findings::default(),
+            effort: Effort::default(),
+            known: HashMap::new(),
+        };
+        for presence in self.routes.get(route).into_iter().flatten() {
+            search.visit(presence);
+        }
+        search.findings
+    }
+
+    fn set_closer(&mut self, open: &Key, protected: &Key, closes: bool) {
+        let mut closers = self.closers.remove(open).unwrap_or_default();
+        closers.remove(protected);
+        closers.extend(closes.then(|| protected.clone()));
+        set_entry(
+            &mut self.closers,
+            open.clone(),
+            (!closers.is_empty()).then_some(closers),
+        );
     }
 
     /// Lists the bypasses of a protected route that stay open.
@@ -167,8 +203,8 @@ impl Bypasses {
 type SearchResult = Result<Option<SampleRequest>, TooHard>;
 
 /// The search for one protected route.
-#[derive(Default)]
 struct BypassSearch<'a> {
+    index: &'a Bypasses,
     findings: Findings,
     effort: Effort,
     /// The results by their matches, which the hosts of a route share.
@@ -176,16 +212,16 @@ struct BypassSearch<'a> {
 }
 
 impl<'a> BypassSearch<'a> {
-    fn visit(&mut self, presence: &'a Arc<Presence>, all: &'a Presences) {
-        let neighbours = all.list_overlapping(presence);
+    fn visit(&mut self, presence: &'a Arc<Presence>) {
+        let mut neighbours = self.index.all.list_overlapping(presence);
+        neighbours.retain(|other| other.is_served);
         for rule in presence.list_protected() {
             let near = neighbours.iter().flat_map(|presence| {
                 let near = presence.matches.iter().filter(|other| other.is_near(rule));
                 near.map(|rule| HostedMatch { presence, rule })
             });
             let near: Vec<HostedMatch<'a>> = near.collect();
-            let served = near.iter().filter(|one| one.presence.is_served);
-            for open in served.filter(|one| one.rule.access == Access::Open) {
+            for open in near.iter().filter(|one| one.rule.access == Access::Open) {
                 self.compare(HostedMatch { presence, rule }, *open, &near);
             }
         }
@@ -200,10 +236,16 @@ impl<'a> BypassSearch<'a> {
         if !closes && self.is_reported(protected, theirs) {
             return;
         }
-        let earlier = near.iter().filter(|other| {
-            takes_first(**other, open, host) || (!closes && closes_host(**other, open, host))
-        });
-        let earlier = earlier.map(|other| &other.rule.matched).collect();
+        let earlier = near.iter().filter(|other| takes_first(**other, open, host));
+        let mut earlier: Vec<&Match> = earlier.map(|other| &other.rule.matched).collect();
+        if !closes {
+            let closures = self.index.list_closures(theirs).into_iter();
+            earlier.extend(
+                closures
+                    .filter(|one| one.covers(open, host))
+                    .map(|one| &one.matched),
+            );
+        }
         let result = self.search([&protected.rule.matched, &open.rule.matched], earlier);
         if result == Ok(None) {
             return;
@@ -248,8 +290,7 @@ impl<'a> BypassSearch<'a> {
 /// Whether a match gets the requests for `host` that it shares with an open one.
 fn takes_first(other: HostedMatch<'_>, open: HostedMatch<'_>, host: Option<&str>) -> bool {
     let (own, theirs) = (other.presence, open.presence);
-    own.is_served
-        && own.port == theirs.port
+    own.port == theirs.port
         && own.claimant.shares_data_plane(&theirs.claimant)
         && own.has_host(host)
         && other.precedes(open)
@@ -258,16 +299,7 @@ fn takes_first(other: HostedMatch<'_>, open: HostedMatch<'_>, host: Option<&str>
 /// A demand reaches no further than its namespace.
 fn may_close(protected: HostedMatch<'_>, open: HostedMatch<'_>) -> bool {
     let [own, theirs] = [protected, open].map(|one| &one.presence.claimant.route.namespace);
-    protected.rule.access == Access::Protected && protected.presence.has_demand && own == theirs
-}
-
-/// Whether an open match answers 500 to the requests for `host` that it shares with another match.
-fn closes_host(other: HostedMatch<'_>, open: HostedMatch<'_>, host: Option<&str>) -> bool {
-    let closed = narrow_host(other.presence.host.as_deref(), open.presence.host.as_deref());
-    let covers = host.map_or(other.presence.host.is_none(), |host| {
-        hostname::covers(other.presence.host.as_deref(), host)
-    });
-    covers && may_close(other, open) && find_cause(other, open, closed).is_some()
+    protected.presence.has_demand && own == theirs
 }
 
 /// Returns the narrower of two hosts that overlap.
@@ -323,10 +355,34 @@ fn build_closure(protected: HostedMatch<'_>, open: HostedMatch<'_>, host: Option
             host: open.presence.host.clone(),
             position: open.rule.position,
         },
-        matched: protected.rule.matched.clone(),
+        matched: if open.presence.is_ranked {
+            widen(&protected.rule.matched, &open.rule.matched)
+        } else {
+            open.rule.matched.clone()
+        },
         host: host
             .filter(|host| Some(*host) != open.presence.host.as_deref())
             .map(Into::into),
         protected_route: protected.presence.claimant.route.clone(),
+        protected_path: protected.rule.matched.path.as_str().into(),
     }
+}
+
+/// Tyk takes one test of the path, and one of each header or parameter. That of the open match counts, unless the protected
+/// path lies inside it.
+fn widen(protected: &Match, open: &Match) -> Match {
+    let mut wide = protected.clone();
+    let Some(theirs) = open.refinement.as_deref() else {
+        return wide;
+    };
+    let own = Arc::make_mut(wide.refinement.get_or_insert_default());
+    own.headers
+        .retain(|one| theirs.headers.iter().all(|other| other.name != one.name));
+    own.query
+        .retain(|one| theirs.query.iter().all(|other| other.name != one.name));
+    if theirs.regex.is_some() && !takes_paths(open, protected) {
+        (own.is_exact, own.regex) = (false, None);
+        wide.path.clone_from(&open.path);
+    }
+    wide
 }

@@ -180,6 +180,17 @@ pub(in crate::model) fn may_share_request(one: &Match, other: &Match) -> bool {
     find_request([one, other], &[], &mut Effort::default()) != Ok(None)
 }
 
+/// Whether every path of `narrow` surely is one of `wide`.
+pub(super) fn takes_paths(wide: &Match, narrow: &Match) -> bool {
+    let tests = ValueTests {
+        is_path: true,
+        required: vec![read_path_test(narrow)],
+        optional: vec![read_path_test(wide)],
+    };
+    let samples = tests.list_samples(&mut Effort::default());
+    samples.is_ok_and(|samples| samples.iter().all(|sample| !sample.passed.is_empty()))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,7 +1,5 @@
 //! Turns the closures of an open match into narrower matches. Each stands right before the open one in its decision list, so it
 //! takes no request from any other rule. Used with extensions only.
-//!
-//! Tyk takes one test of the path, and one of each header. Where both matches have one, that of the open match counts.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -9,10 +7,7 @@ use regex_syntax::escape;
 
 use crate::{
     model::precedence::{bypasses::Closure, presences::lies_in},
-    objects::{
-        pattern::Beginning,
-        route::{Match, Refinement, ValueMatch},
-    },
+    objects::route::{Match, Refinement, ValueMatch},
     verdict::ranked::RequestCheck,
 };
 
@@ -58,12 +53,10 @@ fn intersect(open: &Match, protected: &Match, hosts: &[Option<&str>]) -> ClosedP
     let theirs = protected.refinement.as_deref().cloned().unwrap_or_default();
     let mut checks = Vec::new();
     match spell_path(open, protected, &theirs).filter(|_| !own.is_exact) {
-        Some(regex) if own.regex.as_deref().is_some_and(|wide| takes_all(wide, &regex)) => {
-            own.regex = Some(regex);
-        }
-        Some(regex) if own.regex.is_none() && lies_in(&protected.path, &open.path) => own.regex = Some(regex),
-        Some(regex) if own.regex.is_none() => checks.push(RequestCheck::PathRegex(regex)),
-        _ => {}
+        // A closure keeps a path only if that lies inside the open expression.
+        Some(regex) if own.regex.is_some() || lies_in(&protected.path, &open.path) => own.regex = Some(regex),
+        Some(regex) => checks.push(RequestCheck::PathRegex(regex)),
+        None => {}
     }
     add_values(&mut own.headers, theirs.headers);
     add_values(&mut own.query, theirs.query);
@@ -87,13 +80,7 @@ fn spell_path(open: &Match, protected: &Match, theirs: &Refinement) -> Option<St
     (theirs.regex.clone()).or_else(|| is_narrower.then(|| format!("{}(?:/.*)?", escape(&protected.path))))
 }
 
-fn takes_all(wide: &str, narrow: &str) -> bool {
-    Beginning::of(wide).covers(&Beginning::of(narrow))
-}
-
 fn add_values(own: &mut Vec<ValueMatch>, theirs: Vec<ValueMatch>) {
     own.extend(theirs);
-    // The sort is stable, so the open match's test of a name stays.
     own.sort_by(|a, b| a.name.cmp(&b.name));
-    own.dedup_by(|later, first| later.name == first.name);
 }

@@ -125,7 +125,7 @@ pub(super) fn describe_closures(closures: &[&Closure], is_ranked: bool) -> Vec<(
              anonymous if it is meant to be open",
             closure.protected_route.route_title(),
             messages::host(closure.host.as_deref().or(closure.open.host.as_deref())),
-            closure.matched.path,
+            closure.protected_path,
         );
         (rule, why)
     });

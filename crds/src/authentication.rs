@@ -70,7 +70,8 @@ pub struct AuthenticationFilterSpec {
 
 /// Marks rules as open on purpose. It has no fields.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[schemars(extend("x-kubernetes-preserve-unknown-fields" = true))]
+// Unless the object is atomic, a server-side apply that removes its last unknown field leaves an invalid null.
+#[schemars(extend("x-kubernetes-preserve-unknown-fields" = true, "x-kubernetes-map-type" = "atomic"))]
 #[non_exhaustive]
 pub struct AnonymousAccess {}
 

@@ -41,6 +41,7 @@ spec:
               anonymous:
                 description: "Admits every request: the rule is open on purpose. A Gateway that demands authentication must allow that."
                 type: object
+                x-kubernetes-map-type: atomic
                 x-kubernetes-preserve-unknown-fields: true
               apiKey:
                 description: >-

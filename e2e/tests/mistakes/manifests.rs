@@ -122,7 +122,10 @@ pub(super) struct Manifests<'a> {
 
 /// Applies a JSON merge patch without nulls.
 pub(super) fn merge(object: &mut Value, patch: &Value) {
-    match patch.as_object() {
+    match patch
+        .as_object()
+        .filter(|fields| !fields.is_empty() || object.is_object())
+    {
         Some(fields) => fields
             .iter()
             .for_each(|(name, value)| merge(&mut object[name], value)),

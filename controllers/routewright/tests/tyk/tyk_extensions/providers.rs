@@ -335,3 +335,109 @@ fn an_upload_arrives_whole_or_gets_an_error() {
         }
     });
 }
+
+/// Returns the JWT scheme that the last release wrote for a filter without further checks.
+fn read_released_scheme() -> Value {
+    let file = format!(
+        "{}/../../e2e/tests/upgrade/records/7408a278.json",
+        env!("CARGO_MANIFEST_DIR")
+    );
+    let record: Value = serde_json::from_str(&std::fs::read_to_string(file).unwrap()).unwrap();
+    let mut stored = record["stored"].as_object().unwrap().values();
+    let found = stored.find_map(|one| one.pointer(SCHEME).filter(|scheme| scheme["jwksURIs"].is_array()));
+    found.unwrap().clone()
+}
+
+const SCHEME: &str = "/x-tyk-api-gateway/server/authentication/securitySchemes/filter";
+
+#[test]
+#[ignore = "needs a Tyk Gateway"]
+fn every_token_that_the_released_document_admits_is_admitted_as_the_same_user() {
+    let issuer = Issuer::new();
+    let given = crate::tyk_gateway::Given::to_start().unwrap();
+    let mut site = Operated::begin(Some(&given), &json!({}));
+    protect(
+        &site,
+        "a",
+        issuer.build_spec("{claimsToHeaders: [{claim: sub, header: X-User}]}"),
+    );
+    let mut tokens = Vec::new();
+    for subject in ["ada", "''", "7", "'a b|c@d'", "[ada]", "null"] {
+        for rest in [
+            "aud: shop",
+            "aud: [bank, shop]",
+            "aud: bank",
+            "exp: null",
+            "exp: 1",
+            "iat: 1, nbf: 1",
+            "azp: null",
+            "client_id: 7",
+        ] {
+            let mut claims =
+                yaml("{iss: 'https://login.example.com', aud: shop, azp: shop-web, exp: 4000000000}");
+            let fields = claims.as_object_mut().unwrap();
+            fields.extend(
+                yaml(&format!("{{sub: {subject}, {rest}}}"))
+                    .as_object()
+                    .unwrap()
+                    .clone(),
+            );
+            fields.retain(|_, value| !value.is_null());
+            let token = sign_token(&issuer.key, &claims);
+            tokens.extend([
+                token.replace("Bearer ", ""),
+                token.replace("Bearer", "bearer"),
+                token,
+            ]);
+        }
+    }
+    let list_users = |site: &Operated| -> Vec<Option<Vec<String>>> {
+        let answers = tokens
+            .iter()
+            .map(|token| site.get_path("/a", &[("Authorization", token)]));
+        answers
+            .map(|answer| (answer.status == 200).then(|| list_values(&answer, "x-user")))
+            .collect()
+    };
+    let today = list_users(&site);
+
+    site.stop();
+    let mut documents = site.list_documents().into_iter();
+    let mut document = documents.find(|one| one.pointer(SCHEME).is_some()).unwrap();
+    let (scheme, mut released) = (document.pointer_mut(SCHEME).unwrap(), read_released_scheme());
+    for field in [
+        "allowedAudiences",
+        "allowedIssuers",
+        "defaultPolicies",
+        "jwksURIs",
+    ] {
+        released[field] = scheme[field].take();
+    }
+    *scheme = released;
+    let target = format!("/tyk/apis/oas/{}", document["info"]["title"].as_str().unwrap());
+    let secret = [("x-tyk-authorization", "s3cret-credential")];
+    let answer = wire::send(
+        site.address(),
+        "PUT",
+        &target,
+        &secret,
+        document.to_string().as_bytes(),
+    );
+    assert_eq!(answer.status, 200, "{}", answer.body);
+    site.control("GET", "/tyk/reload/?block=true");
+    let before = list_users(&site);
+
+    let admitted = before.iter().flatten().count();
+    println!(
+        "{} tokens: {admitted} admitted before, {} today",
+        tokens.len(),
+        today.iter().flatten().count()
+    );
+    assert!(admitted > 20 && before != today);
+    for ((token, before), today) in tokens.iter().zip(before).zip(today) {
+        assert!(
+            before.is_none() || before == today,
+            "{token}: {before:?} became {today:?}"
+        );
+    }
+}

@@ -76,7 +76,7 @@ pub(super) fn list_rows() -> Vec<Row> {
         row("grant", "ReferenceGrant", Setup::Filter, Piece::Grant, spec("names another Service", json!({"to": [{"group": "", "kind": "Service", "name": "typo"}]})), withdrawn),
         row("filter", "AuthenticationFilter", Setup::Filter, Piece::Filter, spec("an unknown field", json!({"apiKey": {"heder": "X-Key"}})), withdrawn),
         row("anonymous", "AuthenticationFilter with `anonymous`", Setup::Anonymous, Piece::AnonymousFilter, spec("an unknown field", json!({"anonymous": {"paths": ["/"]}})), withdrawn),
-        row("consent", "Gateway that allows such filters", Setup::Anonymous, Piece::Gateway, ("the annotation says yes", json!({"metadata": {"annotations": {"routewright.dev/allow-anonymous": "yes"}}})), withdrawn),
+        row("allowance", "Gateway that allows such filters", Setup::Anonymous, Piece::Gateway, ("the annotation says yes", json!({"metadata": {"annotations": {"routewright.dev/allow-anonymous": "yes"}}})), withdrawn),
         row("definition", "TykOasApiDefinition", Setup::Definition, Piece::Definition, spec("names a missing entry", json!({"tykOAS": {"configmapRef": {"keyName": "typo"}}})), revoked),
         row("document", "ConfigMap of a definition", Setup::Definition, Piece::Document, ("no YAML", json!({"data": {"oas": "{"}})), lasting),
         row("policy", "SecurityPolicy", Setup::Filter, Piece::Policy, spec("an unsupported field", json!({"partitions": {"quota": true}})), revoked),

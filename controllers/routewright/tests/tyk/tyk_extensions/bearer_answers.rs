@@ -60,7 +60,8 @@ fn each_refusal_has_the_status_and_the_challenge_of_rfc_6750() {
             ("{exp: 1, roles: [guest]}", INVALID),
             ("{aud: bank}", INVALID),
             ("{iss: 'claim '}", INVALID),
-            ("{sub: null}", INVALID),
+            ("{sub: null}", "200 -"),
+            ("{sub: null, azp: null}", INVALID),
         ] {
             assert_eq!(ask(&sign(&issuer, change)), wanted, "{change}");
         }

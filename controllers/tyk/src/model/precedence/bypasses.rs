@@ -181,6 +181,15 @@ impl Bypasses {
         );
     }
 
+    pub(in crate::model) fn has_protected(&self) -> bool {
+        !self.protected.is_empty()
+    }
+
+    /// Drops the open routes, once no protected one is left.
+    pub(in crate::model) fn clear(&mut self) {
+        *self = Self::default();
+    }
+
     /// Lists the bypasses of a protected route that stay open.
     pub(in crate::model) fn list_bypasses(&self, route: &Key) -> &[Bypass] {
         self.findings.get(route).map_or(&[], |found| &found.bypasses)

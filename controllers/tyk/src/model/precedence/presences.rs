@@ -67,7 +67,7 @@ pub(in crate::model) struct Presence {
 }
 
 impl Presence {
-    pub(super) fn list_protected(&self) -> impl Iterator<Item = &RuleMatch> {
+    pub(in crate::model) fn list_protected(&self) -> impl Iterator<Item = &RuleMatch> {
         self.matches.iter().filter(|one| one.access == Access::Protected)
     }
 
@@ -171,6 +171,10 @@ impl Presences {
         let all = inside.chain(wider).flatten();
         all.filter(|other| other.claimant.shares_data_plane(&own.claimant))
             .collect()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 
     #[cfg(test)]

@@ -101,6 +101,11 @@ pub(in crate::model) struct Draft {
 }
 
 impl Draft {
+    pub(in crate::model) fn has_protected(&self) -> bool {
+        let mut presences = self.gateways.values().flat_map(|gateway| &gateway.presences);
+        presences.any(|one| one.list_protected().next().is_some())
+    }
+
     /// Lists the presences on the Gateways where the route has APIs.
     pub(in crate::model) fn list_presences(&self) -> Box<[Arc<Presence>]> {
         let present = self.gateways.values().filter(|gateway| {

@@ -376,6 +376,12 @@ impl Model {
 
     /// Drafts the routes again whose bypasses or closures change. A closure changes no presence, so one round is enough.
     fn settle_bypasses(&mut self, drafts: &mut BTreeMap<Key, Option<Draft>>) {
+        if !self.answers.bypasses.has_protected() {
+            if !drafts.values().flatten().any(Draft::has_protected) {
+                return;
+            }
+            self.index_presences(drafts);
+        }
         for (key, draft) in &*drafts {
             let presences = draft.as_ref().map(Draft::list_presences).unwrap_or_default();
             self.answers.bypasses.replace(key, presences);
@@ -383,6 +389,18 @@ impl Model {
         for key in self.answers.bypasses.settle() {
             let draft = self.draft(&key);
             drafts.insert(key, draft);
+        }
+        if !self.answers.bypasses.has_protected() {
+            self.answers.bypasses.clear();
+        }
+    }
+
+    /// The search holds no route until one is protected, which saves a tenth of the memory. Adds the routes that are not in `drafts`.
+    fn index_presences(&mut self, drafts: &BTreeMap<Key, Option<Draft>>) {
+        let others = self.answers.routes.keys().filter(|key| !drafts.contains_key(key));
+        for key in others.cloned().collect::<Vec<_>>() {
+            let presences = self.draft(&key).map(|draft| draft.list_presences());
+            self.answers.bypasses.replace(&key, presences.unwrap_or_default());
         }
     }
 

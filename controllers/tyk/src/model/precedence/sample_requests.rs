@@ -1,4 +1,5 @@
-//! Finds a request that some matches take and others do not, or proves that there is none. Knows no hosts and no precedence.
+//! This search finds a request that the wanted matches take and the unwanted ones miss, or proves that no such request exists.
+//! The caller handles hosts and precedence.
 
 use std::{collections::BTreeSet, fmt::Write as _};
 

@@ -1,41 +1,54 @@
 #![doc = include_str!("../README.md")]
 //!
+//! ## Modules
+//!
+//! | group | modules |
+//! |---|---|
+//! | the core: one reconcile | [`controller`], [`stack`], [`layers`], [`children`], [`status`], [`owner`], [`events`], [`error`], [`prelude`] |
+//! | the runtime: watches, queues and the Lease | [`operator`], [`cache`], [`run`], [`slot`], [`metrics`] |
+//! | utilities | [`api`], [`backoff`], [`dns`], [`hex`], `http`, [`per_object`], [`pruned`] |
+//!
 //! This crate names no product: prefixes, field managers and label values are parameters.
 
 #[macro_use]
 mod named_enum;
 
-pub mod api;
-pub mod backoff;
-pub mod cache;
+// The core.
 pub mod children;
-mod concurrency_limit;
 pub mod controller;
-pub mod dns;
 pub mod error;
 pub mod events;
+mod kind;
+pub mod layers;
+mod middleware;
+mod object;
+mod outcome;
+pub mod owner;
+mod plan;
+pub mod prelude;
+mod request;
+pub mod stack;
+pub mod status;
+
+// The runtime.
+pub mod cache;
+mod concurrency_limit;
+pub mod metrics;
+pub mod operator;
+mod process;
+mod refusal;
+pub mod run;
+pub mod slot;
+
+// Utilities.
+pub mod api;
+pub mod backoff;
+pub mod dns;
 pub mod hex;
 #[cfg(feature = "http")]
 pub mod http;
-mod kind;
-pub mod layers;
-pub mod metrics;
-mod middleware;
-mod object;
-pub mod operator;
-mod outcome;
-pub mod owner;
 pub mod per_object;
-mod plan;
-pub mod prelude;
-mod process;
 pub mod pruned;
-mod refusal;
-mod request;
-pub mod run;
-pub mod slot;
-pub mod stack;
-pub mod status;
 
 pub use cache::Child;
 pub use children::{ChildPlan, ChildState, Children, Desired};

@@ -12,7 +12,7 @@ use crate::outcome::HoldReason;
 pub struct Plan<P> {
     /// The children to apply or to remove, in this order. A held plan touches none.
     pub children: Vec<ChildPlan>,
-    /// The points at which later children wait for an earlier one; see [`after`](Self::after).
+    /// The conditions on single children; see [`after`](Self::after) and [`based_on`](Self::based_on).
     pub barriers: Vec<Barrier>,
     /// The controller's result, or the reason to hold.
     pub verdict: Verdict<P>,
@@ -54,8 +54,20 @@ impl<P> Plan<P> {
     /// Right after an update, a child still has the status of its previous spec: check the observed generation.
     #[must_use]
     pub fn after(mut self, is_ready: fn(&Child) -> bool) -> Self {
-        let position = self.children.len();
-        self.barriers.push(Barrier { position, is_ready });
+        self.barriers
+            .push(Barrier::until_ready(self.children.len(), is_ready));
+        self
+    }
+
+    /// Writes or deletes the child that was added last only while it is `live`, the version that the plan has read from the
+    /// cache. With `None`, the child is only created. Call this if the plan copies a value from the live child, or that copy
+    /// could overwrite a later edit.
+    ///
+    /// On any other version, the child fails with [`Conflict`](crate::ErrorClass::Conflict), and the object is planned again.
+    /// A child that has lost its labels first gets only those back, so that the next plan can read it.
+    #[must_use]
+    pub fn based_on(mut self, live: Option<&Child>) -> Self {
+        self.barriers.push(Barrier::on_version(self.children.len(), live));
         self
     }
 

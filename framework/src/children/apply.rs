@@ -6,6 +6,7 @@ use std::sync::Arc;
 use kube::{Client, core::ObjectMeta};
 
 use super::{
+    basis::Basis,
     blocker::Blockers,
     caches::{ChildCache, ChildLookup},
     decide::{Ownership, ownership},
@@ -104,7 +105,13 @@ impl Applier {
         }
     }
 
-    pub(super) async fn remove_child(&self, stamp: &Stamp, key: ChildKey, mut verify: bool) -> SettledChild {
+    pub(super) async fn remove_child(
+        &self,
+        stamp: &Stamp,
+        key: ChildKey,
+        mut verify: bool,
+        basis: Option<Basis>,
+    ) -> SettledChild {
         if let Some(blockers) = &self.blockers {
             blockers.release(&key);
         }
@@ -144,6 +151,9 @@ impl Applier {
         }
         if live.terminating() {
             return settled(key, ChildState::Removed, Some(live));
+        }
+        if basis.is_some_and(|basis| basis.is_outdated(Some(&live))) {
+            return self.fail_removal(&key, to_failure(WriteError::Stale, target(&key)), Some(live));
         }
         if self.is_behind(stamp, &key, &live).await {
             return self.fail_removal(&key, fail_as_behind(&key), Some(live));

@@ -16,6 +16,7 @@
 //! ```
 
 mod apply;
+mod basis;
 pub mod blocker;
 pub mod caches;
 mod compare;

@@ -11,6 +11,7 @@ use prometheus_client::encoding::{EncodeLabelValue, LabelValueEncoder};
 
 use super::{
     apply::{Applier, settled, target},
+    basis::Basis,
     intent::Stamp,
     memory::ChildKey,
     plan::{Barrier, ChildPlan},
@@ -31,15 +32,20 @@ impl Applier {
         let (stamp, namespace) = (self.stamp(owner)?, owner.meta().namespace.as_deref());
         let mut children = Vec::with_capacity(planned.len());
         let mut awaited = None;
-        for plan in planned {
-            let child = self.settle(&stamp, namespace, plan, awaited.as_deref()).await;
+        for (index, plan) in planned.iter().enumerate() {
+            let basis = barriers
+                .iter()
+                .filter(|one| one.concerns(index))
+                .find_map(Barrier::find_basis);
+            let child = self
+                .settle(&stamp, namespace, plan, basis, awaited.as_deref())
+                .await;
             let (kind, result) = (child.kind, child.state.label());
             self.metrics
                 .child_apply
                 .get_or_create(&ApplyLabel { kind, result })
                 .inc();
-            let is_closed =
-                |barrier: &Barrier| barrier.position == children.len() + 1 && !barrier.is_open(&child);
+            let is_closed = |barrier: &Barrier| barrier.concerns(index) && !barrier.is_open(&child);
             if awaited.is_none() && barriers.iter().any(is_closed) {
                 awaited = Some(format!("{} {}", kind.kind, child.name));
             }
@@ -55,6 +61,7 @@ impl Applier {
         stamp: &Stamp,
         namespace: Option<&str>,
         child: &ChildPlan,
+        basis: Option<Basis>,
         awaited: Option<&str>,
     ) -> SettledChild {
         let (kind, of, name) = match child {
@@ -90,8 +97,8 @@ impl Applier {
             return settled(key, ChildState::Deferred(awaited.to_owned()), None);
         }
         match child {
-            ChildPlan::Want(desired) => self.apply_child(stamp, key, desired).await,
-            ChildPlan::Gone { verify, .. } => self.remove_child(stamp, key, *verify).await,
+            ChildPlan::Want(desired) => self.apply_child(stamp, key, desired, basis).await,
+            ChildPlan::Gone { verify, .. } => self.remove_child(stamp, key, *verify, basis).await,
         }
     }
 

@@ -7,7 +7,10 @@ use kube::{
 use serde::Serialize;
 use serde_json::Value;
 
-use super::state::{ChildState, SettledChild};
+use super::{
+    basis::Basis,
+    state::{ChildState, SettledChild},
+};
 use crate::cache::{Child, child::FENCE};
 use crate::error::{ErrorClass, ReconcileError};
 use crate::kind::ApiKind;
@@ -31,19 +34,53 @@ pub enum ChildPlan {
     },
 }
 
-/// Makes the later children of a plan wait for one child. [`Plan::after`](crate::Plan::after) creates it.
+/// A condition on one child of a plan. [`Plan::after`](crate::Plan::after) and [`Plan::based_on`](crate::Plan::based_on)
+/// create it.
 #[derive(Clone, Copy, Debug)]
 pub struct Barrier {
-    /// The number of children before the barrier. The last of them is awaited.
-    pub(crate) position: usize,
-    pub(crate) is_ready: fn(&Child) -> bool,
+    /// The number of children before the barrier. It concerns the last of them.
+    position: usize,
+    demand: BarrierDemand,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum BarrierDemand {
+    /// Later children wait until the child passes this test.
+    Ready(fn(&Child) -> bool),
+    /// The child is written only on this version.
+    Version(Basis),
 }
 
 impl Barrier {
+    pub(crate) fn until_ready(position: usize, is_ready: fn(&Child) -> bool) -> Self {
+        let demand = BarrierDemand::Ready(is_ready);
+        Self { position, demand }
+    }
+
+    pub(crate) fn on_version(position: usize, live: Option<&Child>) -> Self {
+        let demand = BarrierDemand::Version(Basis::of(live));
+        Self { position, demand }
+    }
+
+    /// Whether the barrier concerns the child with this index in the plan.
+    pub(super) fn concerns(&self, index: usize) -> bool {
+        self.position == index + 1
+    }
+
+    pub(super) fn find_basis(&self) -> Option<Basis> {
+        match self.demand {
+            BarrierDemand::Ready(_) => None,
+            BarrierDemand::Version(basis) => Some(basis),
+        }
+    }
+
     pub(super) fn is_open(&self, awaited: &SettledChild) -> bool {
+        let BarrierDemand::Ready(is_ready) = self.demand else {
+            return true;
+        };
         match awaited.state {
             ChildState::Unchanged | ChildState::Created | ChildState::Updated => {
-                awaited.live.as_deref().is_some_and(self.is_ready)
+                awaited.live.as_deref().is_some_and(is_ready)
             }
             _ => awaited.state == ChildState::Absent,
         }
@@ -53,7 +90,7 @@ impl Barrier {
 impl PartialEq for Barrier {
     // Function addresses are no identity.
     fn eq(&self, other: &Self) -> bool {
-        self.position == other.position
+        self.position == other.position && self.find_basis() == other.find_basis()
     }
 }
 

@@ -6,6 +6,7 @@ use kube::core::ObjectMeta;
 
 use super::{
     apply::{Applier, fail_as_behind, log_write, settled, target, to_failure},
+    basis::{Basis, build_label_patch},
     compare::Fingerprint,
     decide::{Decision, Ownership, build_trim_patch, decide_child, ownership, rendering},
     intent::{Intent, Stamp, hash_desired},
@@ -21,7 +22,13 @@ use crate::outcome::HoldReason;
 const DELETER: &str = "another client that deletes it or changes its labels";
 
 impl Applier {
-    pub(super) async fn apply_child(&self, stamp: &Stamp, key: ChildKey, desired: &Desired) -> SettledChild {
+    pub(super) async fn apply_child(
+        &self,
+        stamp: &Stamp,
+        key: ChildKey,
+        desired: &Desired,
+        basis: Option<Basis>,
+    ) -> SettledChild {
         let cached = match self.find_cached(&key) {
             Ok(cached) => cached,
             Err(failed) => return settled(key, failed, None),
@@ -32,6 +39,7 @@ impl Applier {
             key: &key,
             stamp,
             desired,
+            basis,
             hash: hash_desired(desired, stamp),
             known: &known,
         };
@@ -76,6 +84,8 @@ struct WantedChild<'a> {
     key: &'a ChildKey,
     stamp: &'a Stamp,
     desired: &'a Desired,
+    /// The only version that may be written, if the plan names one.
+    basis: Option<Basis>,
     hash: Fingerprint,
     known: &'a Remembered,
 }
@@ -97,6 +107,9 @@ impl WantedChild<'_> {
                 ..self.stamp.clone()
             };
             decision = decide_child(self.desired, self.hash, &unclaimed, cached, self.known);
+        }
+        if self.is_outdated(&decision) {
+            return (to_failure(WriteError::Stale, target(self.key)), None);
         }
         match decision {
             Decision::Unchanged { live, compared } => {
@@ -144,6 +157,19 @@ impl WantedChild<'_> {
                 }
             },
         }
+    }
+
+    /// Whether the decision writes on another version than the plan has read. Each request names the decision's version, so
+    /// the API server refuses a still later one.
+    fn is_outdated(&self, decision: &Decision) -> bool {
+        let live = match decision {
+            Decision::Create => None,
+            Decision::Update { live, .. } | Decision::TakeOver { live } | Decision::Trim { live, .. } => {
+                Some(&**live)
+            }
+            _ => return false,
+        };
+        self.basis.is_some_and(|basis| basis.is_outdated(live))
     }
 
     /// Whether this object had this intent before, so that a write now undoes another client's change.
@@ -222,6 +248,10 @@ impl WantedChild<'_> {
                 if let Some(refused) = self.refuse_adoption(&live).await {
                     return refused;
                 }
+                if self.basis.is_some() {
+                    let error = self.restore_labels(&live).await.err();
+                    return (to_failure(error.unwrap_or(WriteError::Stale), target), None);
+                }
                 // After our apply, no field tells that another manager wrote it for our owner.
                 let taken = if is_applied_by(&live.metadata, &self.applier.manager) {
                     Ok(live.version().to_owned())
@@ -233,20 +263,37 @@ impl WantedChild<'_> {
         }
     }
 
-    async fn take_over(&self, live: Arc<Child>) -> ChildResult {
+    /// Brings a child back into the cache without touching its content.
+    async fn restore_labels(&self, live: &Child) -> Result<(), WriteError> {
+        let Some(operations) = build_label_patch(self.desired, live) else {
+            return Ok(());
+        };
+        let (target, writer) = (target(self.key), &self.applier.writer);
+        let labelled = writer.patch(target, live.version(), operations).await?;
+        self.applier.memory.record_revert(self.key);
+        // A patch gets its own entry in managedFields, which would keep a label that a later plan drops.
+        self.take_fields(&labelled).await.map(drop)
+    }
+
+    /// Takes over the fields of exactly this version, and returns the resulting one.
+    async fn take_fields(&self, live: &Child) -> Result<String, WriteError> {
         let (target, writer) = (target(self.key), &self.applier.writer);
         let known = match live.with_managed_fields() {
             Some(meta) => Ok(Some(meta)),
             None => writer.metadata(target).await,
         };
-        let taken = match known {
+        match known {
             // A later version may have another owner.
             Ok(Some(meta)) if meta.resource_version == live.metadata.resource_version => {
                 writer.take_over(target, &meta).await
             }
             Ok(_) => Err(WriteError::Stale),
             Err(error) => Err(error),
-        };
+        }
+    }
+
+    async fn take_over(&self, live: Arc<Child>) -> ChildResult {
+        let taken = self.take_fields(&live).await;
         let before = self.has_applied(&live).then_some(&live);
         self.update_taken(&live, taken, before).await
     }

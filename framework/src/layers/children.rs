@@ -431,6 +431,64 @@ mod tests {
         }
     }
 
+    /// Applies a plan that has read `live`.
+    async fn run_based_on(world: &World, children: Vec<ChildPlan>, live: Option<Value>) -> ChildState {
+        let live = live.map(|live| Child::from_value(live).unwrap());
+        let plan = Plan {
+            children,
+            ..Plan::new(0)
+        }
+        .based_on(live.as_ref());
+        let planner = service_fn(move |_| std::future::ready(Ok(Labelled(plan.clone()))));
+        run(&Stack::new(ChildrenLayer(world.applier()).layer(planner))).await
+    }
+
+    #[tokio::test]
+    async fn a_child_is_updated_taken_over_or_deleted_only_on_the_version_that_its_plan_read() {
+        for (manager, children, calls) in [
+            ("kit-toy", wanted(), "update child-uid"),
+            ("restore", wanted(), "metadata, take over, update child-uid"),
+            ("kit-toy", unwanted(false), "delete child-uid"),
+        ] {
+            let world = World::default();
+            assert_eq!(run_based_on(&world, wanted(), None).await, ChildState::Created);
+            let earlier = world.stands.lock().unwrap().clone();
+            world.edit(|o| {
+                o["spec"]["size"] = json!(2);
+                o["metadata"]["managedFields"][0]["manager"] = json!(manager);
+            });
+            world.sync();
+            world.calls();
+            for read in [earlier, None] {
+                let state = run_based_on(&world, children.clone(), read).await;
+                assert!(
+                    matches!(state, ChildState::Failed(ErrorClass::Conflict, _)),
+                    "{state:?}"
+                );
+                assert_eq!(world.calls(), [""; 0]);
+            }
+            let present = world.stands.lock().unwrap().clone();
+            run_based_on(&world, children, present).await;
+            assert_eq!(world.calls().join(", "), calls);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_plan_neither_overwrites_an_unseen_child_nor_brings_a_deleted_one_back() {
+        let world = World::default();
+        run(&stack(&world, wanted())).await;
+        world.calls();
+        let state = run_based_on(&world, wanted(), None).await;
+        assert!(
+            matches!(state, ChildState::Failed(ErrorClass::Conflict, _)),
+            "{state:?}"
+        );
+        assert_eq!(world.calls(), ["create Toy ns/n", "metadata"]);
+        let deleted = world.stands.lock().unwrap().take();
+        assert_eq!(run_based_on(&world, wanted(), deleted).await, state);
+        assert_eq!(world.calls(), [""; 0]);
+    }
+
     #[tokio::test]
     async fn ours_without_labels_is_found_by_name_and_mended() {
         let world = World::default();

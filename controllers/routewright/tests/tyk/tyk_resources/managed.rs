@@ -526,3 +526,46 @@ async fn the_first_number_of_an_autoscaler_stays_although_it_comes_during_a_reco
     assert_eq!(deployment["metadata"]["labels"]["team"], "shop");
     assert_eq!(deployment["spec"]["replicas"], 4);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_credential_stays_although_the_running_reconcile_must_take_its_secret_over() {
+    let mut story = serving().await;
+    begin_slow_reconcile(&mut story).await;
+    // A restore from a backup leaves no field with the operator.
+    let mut restored = story.get("Secret", "public-tyk");
+    restored["data"]["TYK_AUTH"] = json!("bmV3");
+    for field in ["uid", "resourceVersion", "managedFields"] {
+        restored["metadata"].as_object_mut().unwrap().remove(field);
+    }
+    story.server.delete("Secret", "web", "public-tyk");
+    story.server.create(restored);
+    story.pass(Duration::from_secs(10)).await;
+    let secret = story.get("Secret", "public-tyk");
+    assert_eq!(secret["metadata"]["labels"]["team"], "shop");
+    assert_eq!(secret["data"]["TYK_AUTH"], "bmV3");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_secret_that_loses_its_labels_gets_them_back_and_keeps_its_credentials() {
+    let mut story = serving().await;
+    let own = story.get("Secret", "public-tyk")["metadata"]["labels"].take();
+    story.edit(
+        "Gateway",
+        "public",
+        json!({"spec": {"infrastructure": {"labels": {"team": "shop"}}}}),
+    );
+    story.settle().await;
+    story.edit(
+        "Secret",
+        "public-tyk",
+        json!({"metadata": {"labels": null}, "data": {"TYK_AUTH": "bmV3"}}),
+    );
+    story.pass(Duration::from_secs(10)).await;
+    let secret = story.get("Secret", "public-tyk");
+    assert_eq!(secret["metadata"]["labels"]["team"], "shop");
+    assert_eq!(secret["data"]["TYK_AUTH"], "bmV3");
+    // A restored label still goes when the plan drops it.
+    story.edit("Gateway", "public", json!({"spec": {"infrastructure": null}}));
+    story.pass(Duration::from_secs(10)).await;
+    assert_eq!(story.get("Secret", "public-tyk")["metadata"]["labels"], own);
+}

@@ -25,6 +25,8 @@ pub(super) struct Blueprint<'a> {
     pub plane: &'a ManagedPlane,
     pub credentials: &'a Credentials,
     pub redis_runs: RedisRuns,
+    /// The Secret from which the credentials come, if it exists.
+    pub live_secret: Option<&'a Child>,
     /// The Deployment of the generated Redis, if it exists.
     pub live_redis: Option<&'a Child>,
     /// The Deployment of Tyk, if it exists.
@@ -45,14 +47,14 @@ impl Blueprint<'_> {
             json!({"spec": managed::build_context_spec(&names.tyk, settings.runs_scripts)}),
         );
         let control = build_inner_service(&names.tyk.name, "control", CONTROL_PORT);
-        let mut secret = of_tyk(SECRETS, self.credentials.build_body());
-        secret.options.keep = self.credentials.choose_keep();
+        let secret = of_tyk(SECRETS, self.credentials.build_body());
         let mut plan = plan
             .with(keep_whole(context, &["/spec"]))
             .then()
             .with(shared.build_private_child(SERVICES, &names.control, control))
             .then()
             .with(keep_whole(secret, &["/data"]))
+            .based_on(self.live_secret)
             .then()
             .with(of_tyk(POLICIES, self.build_tyk_policy(names)))
             .then();
@@ -70,7 +72,8 @@ impl Blueprint<'_> {
                 .with(of_redis(
                     DEPLOYMENTS,
                     build_redis(&shared, settings, self.credentials, self.live_redis),
-                ));
+                ))
+                .based_on(self.live_redis);
         }
         let tyk = of_tyk(DEPLOYMENTS, build_tyk(&shared, self.plane, &self.name_revision()));
         let tyk = set_replicas(tyk, settings.replicas, self.live_tyk);
@@ -81,6 +84,7 @@ impl Blueprint<'_> {
         }});
         plan = plan
             .with(self.redis_runs.record(tyk))
+            .based_on(self.live_tyk)
             .then()
             .with(of_tyk(SERVICES, build_service(names, self.plane)))
             .with(of_tyk(BUDGETS, budget));

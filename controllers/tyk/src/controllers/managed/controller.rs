@@ -171,6 +171,7 @@ impl Controller for ManagedController {
             plane: &plane,
             credentials: &Credentials::choose(&self.seed, &uid, secret.as_deref())?,
             redis_runs: self.find_redis_runs(&names, &plane, redis.as_deref()),
+            live_secret: secret.as_deref(),
             live_redis: redis.as_deref(),
             live_tyk: tyk.as_deref(),
             operator_namespace: self.operator_namespace.as_deref(),

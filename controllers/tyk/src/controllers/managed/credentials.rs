@@ -3,7 +3,7 @@
 use std::fmt;
 
 use k8s_openapi::ByteString;
-use reconcile_kit::{Child, ErrorClass, ReconcileError, children::plan::Keep};
+use reconcile_kit::{Child, ErrorClass, ReconcileError};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
@@ -30,8 +30,6 @@ impl Seed {
 pub(super) struct Credentials {
     auth: Vec<u8>,
     redis: Vec<u8>,
-    /// The live Secret has the values of another owner.
-    replaces_stored: bool,
 }
 
 impl fmt::Debug for Credentials {
@@ -60,7 +58,6 @@ impl Credentials {
         Ok(Self {
             auth: choose(AUTH_KEY)?,
             redis: choose(REDIS_KEY)?,
-            replaces_stored: live.is_some() && owned.is_none(),
         })
     }
 
@@ -73,11 +70,6 @@ impl Credentials {
         })
     }
 
-    /// Returns what keeps a value that a user stores between the plan and its write.
-    pub(super) fn choose_keep(&self) -> Option<Keep> {
-        (!self.replaces_stored).then_some(keep_stored_values)
-    }
-
     /// Returns a digest of the values that Tyk's Pods read.
     pub(super) fn tyk_revision(&self) -> String {
         hash_fields([&self.auth, &self.redis], 8)
@@ -86,15 +78,5 @@ impl Credentials {
     /// Returns a digest of the value that the Redis Pod reads.
     pub(super) fn redis_revision(&self) -> String {
         hash_fields([&self.redis], 8)
-    }
-}
-
-fn keep_stored_values(body: &mut Value, live: &Value) {
-    for key in [AUTH_KEY, REDIS_KEY] {
-        let pointer = format!("/data/{key}");
-        let stored = live.pointer(&pointer).filter(|value| *value != "");
-        if let (Some(planned), Some(stored)) = (body.pointer_mut(&pointer), stored) {
-            planned.clone_from(stored);
-        }
     }
 }

@@ -52,6 +52,7 @@ pub(super) fn plan_beside(plane: &ManagedPlane, auth: &str, live_redis: Option<&
         plane,
         credentials: &Credentials::choose(&Seed::generate(), "uid", Some(&stored("uid", auth))).unwrap(),
         redis_runs: RedisRuns::default(),
+        live_secret: None,
         live_redis,
         live_tyk: None,
         operator_namespace: Some("operator"),
@@ -240,8 +241,7 @@ fn credentials_are_kept_once_stored_and_differ_by_gateway() {
     let restarted = Seed::generate();
     assert_ne!(new, choose(&restarted, "uid", None));
     let successor = choose(&seed, "uid", Some(&stored("earlier", "YQ==")));
-    assert_eq!(new.build_body(), successor.build_body());
-    assert!(new.choose_keep().is_some() && successor.choose_keep().is_none());
+    assert_eq!(new, successor);
     let kept = choose(&restarted, "uid", Some(&stored("uid", "YQ==")));
     assert_eq!(kept.build_body()["data"]["TYK_AUTH"], "YQ==");
 }
@@ -496,6 +496,7 @@ fn only_a_demand_for_client_certificates_or_a_lost_store_in_use_replaces_the_pod
             credentials: &Credentials::choose(&Seed::generate(), "uid", Some(&stored("uid", "YQ==")))
                 .unwrap(),
             redis_runs: RedisRuns::compare(None, Some(run.to_owned())),
+            live_secret: None,
             live_redis: None,
             live_tyk: None,
             operator_namespace: None,

@@ -16,9 +16,6 @@ pub(super) fn set_replicas(mut deployment: Desired, wanted: Option<u16>, live: O
         deployment
             .annotations
             .insert(ANNOTATION.to_owned(), number.to_string());
-        if wanted.is_none() {
-            deployment.options.keep = Some(keep_live_number);
-        }
     }
     deployment
 }
@@ -26,17 +23,4 @@ pub(super) fn set_replicas(mut deployment: Desired, wanted: Option<u16>, live: O
 fn find_own_number(live: &Child) -> Option<u16> {
     let own: u16 = live.annotations.get(ANNOTATION)?.parse().ok()?;
     (live.part("spec").get("replicas")? == own).then_some(own)
-}
-
-/// Another client may scale between the plan and its write. The operator then keeps that number in place of its own.
-fn keep_live_number(body: &mut Value, live: &Value) {
-    let Some(number) = live.pointer("/spec/replicas") else {
-        return;
-    };
-    if let Some(planned) = body.pointer_mut("/spec/replicas") {
-        planned.clone_from(number);
-    }
-    if let Some(Value::Object(annotations)) = body.pointer_mut("/metadata/annotations") {
-        annotations.insert(ANNOTATION.to_owned(), number.to_string().into());
-    }
 }

@@ -25,14 +25,6 @@ impl Routes for IndexedRoutes {
     fn has_policies(&self) -> bool {
         self.board.is_some()
     }
-    fn is_held(&self, route: &Key) -> bool {
-        self.index.is_route_held(route)
-    }
-
-    fn is_resuming(&self, route: &Key) -> bool {
-        matches!(self.index.route(route), crate::index::Answer::Known(verdict) if verdict.keep.is_empty())
-    }
-
     fn leads_to(&self, connection: &Connection) -> bool {
         let same = |led: &Arc<Connection>| led.mode == connection.mode && led.tyk() == connection.tyk();
         self.index.is_context_in_use(&connection.context) || self.index.connections().iter().any(same)

@@ -212,6 +212,7 @@ impl PortEffects {
                 owner: owner.clone(),
                 kept: Vec::new(),
                 busy: Vec::new(),
+                is_held: false,
             }),
             Answer::Known(PortDemand::Serve(ports)) => return self.serve(owner, ports).await,
             Answer::None | Answer::Known(PortDemand::None) => self.retire(gateway).await,

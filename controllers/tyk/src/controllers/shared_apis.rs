@@ -115,6 +115,7 @@ impl SharedWriter {
                 owner,
                 kept: Vec::new(),
                 busy: Vec::new(),
+                is_held: false,
             }),
             _ if self.is_in_use(gateway) => return AWAIT_USERS,
             Answer::None | Answer::Known(SharedDemand::None) => self.sync.forget(&owner.route),
@@ -145,6 +146,7 @@ impl SharedWriter {
             owner,
             kept: kept.collect(),
             busy,
+            is_held: false,
         });
         if !done.is_clean() || shared.has_kept_routes {
             return judge_job(&done);

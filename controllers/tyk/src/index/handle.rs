@@ -223,11 +223,6 @@ impl Index {
         self.0.state.lock().model().gateway_connection(key).cloned()
     }
 
-    /// Whether a route keeps APIs on a Gateway whose context is missing or invalid.
-    pub(crate) fn is_route_held(&self, route: &Key) -> bool {
-        self.0.state.lock().model().is_route_held(route)
-    }
-
     /// Lists the routes and Gateways that want or keep APIs in a Tyk, and the routes whose verdict waits for an unread
     /// object; `None` until the routes are known.
     pub(crate) fn list_served(&self, connection: &Connection) -> Option<BTreeSet<Key>> {
@@ -244,7 +239,7 @@ impl Index {
                 .filter_map(|gateway| model.gateway_connection(gateway));
             verdict.apis.iter().any(|api| is_there(&api.connection))
                 || keeping.any(is_there)
-                || model.is_route_held(key)
+                || verdict.is_held
                 || state.is_blocked(Kind::of_route(key), key)
         });
         let gateways = model.gateways();

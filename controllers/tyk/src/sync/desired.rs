@@ -75,6 +75,8 @@ pub(super) struct Entry {
     /// See [`Job::partners`]. Few entries have any, so the others pay for one pointer.
     pub(super) partners: Option<Arc<Vec<Partner>>>,
     pub(super) trust: Trust,
+    /// See [`Untouched::is_held`](super::Untouched::is_held). It outlasts the repair, until the route says what it wants now.
+    pub(super) is_held: bool,
     /// Set while the route is missing.
     pub(super) orphan: Option<OrphanOrigin>,
 }
@@ -89,6 +91,7 @@ impl Entry {
             wanted_elsewhere: Box::default(),
             partners: None,
             trust: Trust::Unasked,
+            is_held: false,
             orphan: None,
         }
     }
@@ -230,6 +233,7 @@ impl Entry {
         });
         self.certificates = Box::default();
         self.context = None;
+        self.is_held = false;
     }
 
     /// Leaves the removals that the route need not ask for again to the background.

@@ -234,6 +234,7 @@ impl Fleet {
                 // The route no longer asks about its trouble. Calling it for that would repeat a failing deletion without a pause.
                 state.reported.remove(route);
             }
+            entry.is_held = untouched.is_held;
             kept.for_each(|(_, id)| entry.set(id.as_str().into(), Want::Keep));
             state.store(entry);
             state

@@ -134,6 +134,8 @@ pub struct Untouched {
     pub kept: Vec<(String, String)>,
     /// The Tyks to which this reconcile writes. Elsewhere, all APIs of the route stay as they are.
     pub busy: Vec<String>,
+    /// A missing or invalid context keeps the documents of the kept APIs from being built.
+    pub is_held: bool,
 }
 
 /// Why one document is not as it should be.
@@ -304,16 +306,6 @@ pub trait Routes: Send + Sync + 'static {
 
     /// Whether this process manages policies, so that a sweep must list them.
     fn has_policies(&self) -> bool {
-        false
-    }
-
-    /// Whether a missing or invalid context keeps the route's documents from being built.
-    fn is_held(&self, _route: &Key) -> bool {
-        false
-    }
-
-    /// Whether the route's verdict keeps no API. The next job then writes or removes every API of the route.
-    fn is_resuming(&self, _route: &Key) -> bool {
         false
     }
 

@@ -336,6 +336,8 @@ pub struct RouteVerdict {
     /// [`Disposition::Keep`], these are the hosts and paths that the route still has, that no other route took, and that a
     /// valid listener still serves. The Gateway's other APIs are removed. These ids are never created.
     pub keep: BTreeMap<Key, BTreeSet<String>>,
+    /// The route keeps APIs on a Gateway whose context is missing or invalid.
+    pub is_held: bool,
     /// The replacements for kept APIs that must not stay open.
     pub standbys: Box<[Standby]>,
     /// The same for Gateways without a connection; `None` unless one of those APIs must be protected.

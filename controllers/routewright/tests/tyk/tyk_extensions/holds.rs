@@ -10,6 +10,7 @@ use std::{
     time::Duration,
 };
 
+use fake_apiserver::{Fault, Matcher, Times};
 use routewright_tyk::controllers::last_served::RECONCILED;
 use routewright_tyk_double::{Double, Running, Switches};
 use serde_json::{Value, json};
@@ -21,6 +22,7 @@ use super::{
     wire::{self, Echo},
 };
 use crate::{
+    support::OPERATOR,
     tyk_gateway::PORTS,
     tyk_objects::{self, route_named},
     tyk_resources::{managed::serve_workloads, protocols::install_kinds},
@@ -492,28 +494,11 @@ fn a_new_pod_of_a_held_gateway_stays_unready_without_a_sibling_to_copy_from() {
         await_text("Invalid", || site.read_programmed());
         // When the only Pod is replaced while the operator is away
         site.stop();
-        for slice in site.server.list("EndpointSlice", "infra") {
-            if slice["ports"][0]["name"] == "control" {
-                site.server.delete(
-                    "EndpointSlice",
-                    "infra",
-                    slice["metadata"]["name"].as_str().unwrap(),
-                );
-            }
-        }
+        site.server.delete("EndpointSlice", "infra", "edge-tyk-control");
         let pod = add_pod(site, "infra/edge-tyk-control", "control");
         site.start();
         // Then the Pod gets all that can be built, also after later rounds, and fails its probe
-        for name in ["later", "last"] {
-            add_route(site, name);
-            await_text("true", || {
-                json!(pod.handle().loaded())
-                    .to_string()
-                    .contains(&format!("\"{name}\""))
-                    .to_string()
-            });
-            assert_ne!(probe(&pod), "200");
-        }
+        await_unready_rounds(site, &pod);
         await_text("False ReplicaBehind", || {
             read_condition(site, "routewright.dev/ReplicasInSync")
         });
@@ -521,13 +506,55 @@ fn a_new_pod_of_a_held_gateway_stays_unready_without_a_sibling_to_copy_from() {
         assert_ne!(probe(&pod), "200");
         // And the repair fills it
         set(site, Value::Null);
-        await_text("200", || probe(&pod));
-        let listener = (pod.address().ip(), site.http).into();
-        assert_eq!(
-            wire::send(listener, "GET", "/a", &[("Host", "steady.test")], b"").name_backend(),
-            "echo"
-        );
+        assert_served_once_ready(site, &pod);
     });
+}
+
+#[test]
+fn a_new_pod_waits_after_the_repair_for_the_job_of_each_held_route() {
+    on_each_tyk(&json!({}), |site| {
+        manage(site);
+        serve_routes(site);
+        site.edit_context(json!({"managed": {"env": [{"name": "TYK_GW_ENABLEJSVM", "value": "false"}]}}));
+        await_reason(site, "steady", "NoMatchingParent");
+        // Given a route whose next job is late, because it cannot record the ids of a further host
+        let patches = Matcher::writes()
+            .user(OPERATOR)
+            .resource("httproutes")
+            .name("steady");
+        let delay = site.server.fault(patches, Fault::Conflict, Times::Always);
+        let hosts = json!({"spec": {"hostnames": ["steady.test", "further.test"]}});
+        site.server.edit("HTTPRoute", "shop", "steady", hosts);
+        // When the only Pod is replaced after the repair
+        site.edit_context(json!({"managed": {"env": null}}));
+        add_route(site, "repaired");
+        await_text("echo", || visit(site.http, "repaired", "/a"));
+        site.server.delete("EndpointSlice", "infra", "edge-tyk-control");
+        let pod = add_pod(site, "infra/edge-tyk-control", "control");
+        // Then the Pod fails its probe until it serves that route
+        await_unready_rounds(site, &pod);
+        site.server.unfault(delay);
+        assert_served_once_ready(site, &pod);
+    });
+}
+
+/// Waits until a Pod has loaded two further routes in turn, and expects its probe to fail after each.
+fn await_unready_rounds(site: &Operated, pod: &Running) {
+    for name in ["later", "last"] {
+        add_route(site, name);
+        await_text("true", || {
+            let loaded = json!(pod.handle().loaded()).to_string();
+            loaded.contains(&format!("\"{name}\"")).to_string()
+        });
+        assert_ne!(probe(pod), "200");
+    }
+}
+
+fn assert_served_once_ready(site: &Operated, pod: &Running) {
+    await_text("200", || probe(pod));
+    let listener = (pod.address().ip(), site.http).into();
+    let answer = wire::send(listener, "GET", "/a", &[("Host", "steady.test")], b"");
+    assert_eq!(answer.name_backend(), "echo", "{}", answer.body);
 }
 
 #[test]
@@ -540,12 +567,7 @@ fn a_new_pod_of_a_held_gateway_copies_the_apis_also_under_a_new_process() {
         site.stop();
         site.start();
         let pod = add_pod(site, "infra/edge-tyk-control", "control");
-        await_text("200", || probe(&pod));
-        let listener = (pod.address().ip(), site.http).into();
-        assert_eq!(
-            wire::send(listener, "GET", "/a", &[("Host", "steady.test")], b"").name_backend(),
-            "echo"
-        );
+        assert_served_once_ready(site, &pod);
     });
 }
 

@@ -420,7 +420,12 @@ impl PolicyEffects {
             }
         }
         let busy = tasks.iter().map(|task| task.connection.digest()).collect();
-        self.places.sync.keep(&Untouched { owner, kept, busy });
+        self.places.sync.keep(&Untouched {
+            owner,
+            kept,
+            busy,
+            is_held: false,
+        });
         let answers = self.submit(&key, plan, survey.apis, &tasks).await;
         for (task, done) in tasks.iter().zip(answers) {
             let Some(done) = done else {

@@ -77,6 +77,7 @@ pub(super) fn list_untouched(plan: &RoutePlan, sync_plan: &SyncPlan) -> Untouche
     Untouched {
         owner: plan.owner.clone(),
         kept,
+        is_held: plan.verdict.is_held,
         busy: sync_plan
             .tasks
             .iter()

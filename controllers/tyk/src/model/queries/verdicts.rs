@@ -37,16 +37,6 @@ impl Model {
         self.answers.gateways.get(key)?.facts.connection.as_ref().ok()
     }
 
-    /// Whether a route keeps APIs on a Gateway whose context is missing or invalid.
-    pub(crate) fn is_route_held(&self, route: &Key) -> bool {
-        let keeping = self
-            .route(route)
-            .into_iter()
-            .flat_map(|verdict| verdict.keep.keys());
-        let mut gateways = keeping.filter_map(|gateway| self.answers.gateways.get(gateway));
-        gateways.any(|answer| answer.facts.hold.is_some())
-    }
-
     pub(crate) fn controller_name(&self) -> &str {
         &self.settings.controller_name
     }

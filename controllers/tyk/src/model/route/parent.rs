@@ -106,6 +106,8 @@ pub(in crate::model) struct DraftParent {
     pub(in crate::model) unserved: Vec<String>,
     /// See [`GatewayFacts::keeps_accepted`].
     pub(in crate::model) keeps_accepted: bool,
+    /// The Gateway's context is missing or invalid.
+    pub(in crate::model) is_held: bool,
     /// Refused by attachment.
     pub(in crate::model) refusal: Option<ParentRefusal>,
 }
@@ -150,6 +152,7 @@ pub(in crate::model) fn attach(
         hosts: BTreeSet::new(),
         unserved: Vec::new(),
         keeps_accepted: gateway.keeps_accepted,
+        is_held: gateway.hold.is_some(),
         refusal: None,
     };
     let set = parent.listener_set(&route.meta.key);

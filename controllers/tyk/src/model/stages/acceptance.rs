@@ -54,21 +54,19 @@ pub(super) fn finish(draft: Draft, claims: &Claims) -> (RouteAnswer, Vec<Offer>)
             counted.extend(parent.listeners.iter().map(|l| (parent.gateway.clone(), *l)));
         }
         by_parent.push(disposition);
+        verdict.is_held |= parent.is_held && disposition == Disposition::Keep;
         let known = dispositions.entry(parent.gateway.clone()).or_insert(disposition);
         *known = stronger(*known, disposition);
         let is_served = accepted.reason == "Accepted";
-        let mut leaves = draft
-            .gateways
-            .get(&parent.gateway)
-            .into_iter()
-            .flat_map(|one| &one.leaves);
+        let gateway = draft.gateways.get(&parent.gateway);
+        let mut leaves = gateway.into_iter().flat_map(|one| &one.leaves);
         let is_kept =
             disposition == Disposition::Keep && leaves.all(|(leaf, _)| leaf.spared != Some(Spared::Nothing));
         let may_stay_accepted =
             parent.keeps_accepted && !parent.listeners.is_empty() && (is_served || is_kept);
         let mut conditions = vec![accepted, draft.resolved.clone()];
         conditions.extend(partially);
-        let gateway = draft.gateways.get(&parent.gateway).filter(|_| is_served);
+        let gateway = gateway.filter(|_| is_served);
         conditions.extend(gateway.and_then(|gateway| report_demands(position, gateway, claims)));
         verdict.parents.push(ParentVerdict {
             parent: parent.parent.clone(),

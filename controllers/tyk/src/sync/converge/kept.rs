@@ -70,13 +70,7 @@ fn may_be_deleted(members: &[Arc<Member>], id: &str) -> bool {
 
 /// Whether a held route would get 404 from a new Pod. A Pod with the marker shows that the missing API was never served.
 async fn would_stay_empty(member: &Member, sources: &[WorkingLink], entry: &Entry) -> bool {
-    let routes = member.shared.seams.routes();
-    // After the repair, the Pod still waits for the route's next job.
-    let route = entry.route();
-    let has_failed = !member.progress().agenda.last_result(route).troubled.is_empty();
-    let is_held =
-        routes.is_some_and(|routes| routes.is_held(route) || (has_failed && routes.is_resuming(route)));
-    if !is_held || !member.wants_marker || member.shared.observed().serves(MARKER_ID) {
+    if !entry.is_held || !member.wants_marker || member.shared.observed().serves(MARKER_ID) {
         return false;
     }
     for source in sources {

@@ -75,11 +75,10 @@ impl Controller for ClassController {
         report.keep_conditions =
             find(CONNECTED).is_none() && find("Accepted").is_some_and(|c| c.status == true.into());
         let connections = self.index.class_connections(&object.key().name);
-        await_context(
-            &mut report,
-            reconcile_kit::Object::conditions(object),
-            jiff::Timestamp::now(),
-        );
+        if class.lacks_object {
+            let live = reconcile_kit::Object::conditions(object);
+            await_context(&mut report, live, jiff::Timestamp::now());
+        }
         report_replicas(&mut report, object, &self.sync, &connections);
         report
     }

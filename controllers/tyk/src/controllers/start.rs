@@ -73,12 +73,15 @@ pub(super) fn await_start(report: &mut Report, live: &[LiveCondition], now: Time
     }
 }
 
-/// Adjusts the report of a class whose status is `live`. Helm creates the context of a first install only after the class, so
+/// Adjusts the report of a class that lacks its context or Secret. Helm creates those of a first install only after the class, so
 /// a class that was never accepted raises its Warning only after [`LATE_CONTEXT`].
 pub(super) fn await_context(report: &mut Report, live: &[LiveCondition], now: Timestamp) {
-    let mut conditions = report.conditions.iter();
-    let is_missing = |one: &&Condition| one.type_ == ACCEPTED && one.message.contains("does not exist");
-    let Some(missing) = conditions.find(is_missing).cloned() else {
+    let Some(missing) = report
+        .conditions
+        .iter()
+        .find(|one| one.type_ == ACCEPTED)
+        .cloned()
+    else {
         return;
     };
     if find_age(live, ACCEPTED, ConditionStatus::True, now).is_some() {

@@ -64,6 +64,8 @@ pub struct ClassVerdict {
     pub supported_features: Vec<&'static str>,
     /// At least one Gateway names it: the gateway-exists finalizer is due.
     pub in_use: bool,
+    /// The context or its Secret does not exist, as during a first install.
+    pub lacks_object: bool,
 }
 
 /// The verdict for an OperatorContext that a GatewayClass names.

@@ -204,6 +204,10 @@ impl Store {
         why.map_or("does not exist", String::as_str)
     }
 
+    pub(in crate::model) fn is_unreadable(&self, kind: Kind, key: &Key) -> bool {
+        self.unreadable.contains_key(&(kind, key.clone()))
+    }
+
     /// Whether a Gateway names the class.
     pub(in crate::model) fn is_class_in_use(&self, class: &str) -> bool {
         self.gateways_of.contains_key(class)

@@ -80,6 +80,11 @@ impl<'a> View<'a> {
         self.store.absence(kind, key)
     }
 
+    /// Whether a Secret is known not to exist.
+    pub(in crate::model) fn lacks_secret(&self, key: &Key) -> bool {
+        self.secret(key).is_none() && !self.store.is_unreadable(Kind::Secret, key)
+    }
+
     pub(in crate::model) fn route_object(&self, key: &Key) -> Option<&'a HttpRoute> {
         self.record_read(CellKind::Object(Kind::of_route(key)), key);
         self.store.routes.get(key).map(Box::as_ref)

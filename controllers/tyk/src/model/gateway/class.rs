@@ -104,6 +104,7 @@ pub(in crate::model) fn evaluate(
             is_managed,
         ),
         in_use,
+        lacks_object: !is_managed && lacks_object(view, class, &facts),
     };
     ClassAnswer { verdict, facts }
 }
@@ -200,10 +201,28 @@ fn resolve_entries(
     entries
 }
 
+fn name_context(class: &GatewayClass) -> Option<Key> {
+    let parameters = class.parameters.as_ref().filter(|found| is_context_ref(found))?;
+    Some(Key::new(parameters.namespace.as_ref()?, &parameters.name))
+}
+
 /// Returns the context of a class, valid or not.
 fn find_unchecked<'a>(view: &View<'a>, class: &GatewayClass) -> Option<&'a OperatorContext> {
-    let parameters = class.parameters.as_ref().filter(|found| is_context_ref(found))?;
-    view.context(&Key::new(parameters.namespace.as_ref()?, &parameters.name))
+    view.context(&name_context(class)?)
+}
+
+/// Whether the class has no connection because its context, or the Secret of that, does not exist.
+fn lacks_object(view: &View<'_>, class: &GatewayClass, facts: &ClassFacts) -> bool {
+    let Some(context) = find_unchecked(view, class) else {
+        return name_context(class).is_some();
+    };
+    matches!(facts.connection, Err(Unusable::Environment(_)))
+        && context.secret_ref.as_ref().is_some_and(|(name, namespace)| {
+            view.lacks_secret(&Key::new(
+                namespace.as_ref().unwrap_or(&context.key.namespace),
+                name,
+            ))
+        })
 }
 
 /// Returns the entries of an invalid context as far as they can be read, each as unusable as the class. The ids of the APIs that

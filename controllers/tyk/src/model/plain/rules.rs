@@ -9,7 +9,7 @@ use std::{
 use crate::{
     installation::extension::Extensions,
     model::route::{
-        closed_rules::{self, Closing},
+        closed_rules::{self, Closing, DroppedRule},
         redirect::{Entrances, Origin},
     },
     objects::{
@@ -116,8 +116,7 @@ fn bytes(edit: &HeaderEdit) -> usize {
 #[derive(Debug, Default)]
 pub(in crate::model) struct Rules<'a> {
     pub(in crate::model) groups: BTreeMap<&'a str, Group<'a>>,
-    /// Index of the rule, and why: each text begins with a field path.
-    pub(in crate::model) dropped: Vec<(usize, String)>,
+    pub(in crate::model) dropped: Vec<DroppedRule>,
     /// The indices of the rules that are not dropped by themselves.
     pub(super) served: BTreeSet<usize>,
 }
@@ -149,7 +148,7 @@ pub(in crate::model) fn group<'a>(
         .filter(|_| !closing.is_route_refused)
     {
         if let Some(why) = closing.refuse_rule(index, rule, Extensions::default()) {
-            all.dropped.push((index, why));
+            all.dropped.push(DroppedRule::new(index, why));
             continue;
         }
         match admit(&all.groups, route, namespace, rule, entrances, back) {
@@ -157,7 +156,9 @@ pub(in crate::model) fn group<'a>(
                 add_rule(&mut all.groups, index, rule, &operation);
                 all.served.insert(index);
             }
-            Err(why) => all.dropped.push((index, format!("spec.rules[{index}].{why}"))),
+            Err(why) => all
+                .dropped
+                .push(DroppedRule::new(index, format!("spec.rules[{index}].{why}"))),
         }
     }
     let served_paths: BTreeSet<&str> = all.groups.keys().copied().collect();
@@ -205,7 +206,7 @@ fn close_path<'a>(all: &mut Rules<'a>, index: usize, matched: &'a Match) {
                 "spec.rules[{other}].matches: path {path} answers 500, because a filter of spec.rules[{index}] might \
                  protect a part of it; remove that filter, or enable the extension precedence"
             );
-            (*other, why)
+            DroppedRule::new(*other, why)
         }));
     }
     let closed = Group {

@@ -1,7 +1,10 @@
 //! Finds the matches that get no request, because an earlier regular expression of their folder takes them all, or a prefix does.
 
 use crate::{
-    model::precedence::decision_lists::{Contribution, Decisions},
+    model::{
+        precedence::decision_lists::{Contribution, Decisions},
+        route::closed_rules::DroppedRule,
+    },
     objects::{
         HttpRoute, Key,
         pattern::Beginning,
@@ -23,7 +26,7 @@ fn find_bare_pattern(matched: &Match) -> Option<&str> {
 }
 
 /// Lists each rule with a hidden match, and why. `is_served` tells which rules take part.
-pub(super) fn list_hidden(route: &HttpRoute, is_served: impl Fn(usize) -> bool) -> Vec<(usize, String)> {
+pub(super) fn list_hidden(route: &HttpRoute, is_served: impl Fn(usize) -> bool) -> Vec<DroppedRule> {
     let (mut earlier, mut hidden) = (Vec::<(usize, &str, Beginning)>::new(), Vec::new());
     for (index, rule) in route
         .rules
@@ -43,7 +46,7 @@ pub(super) fn list_hidden(route: &HttpRoute, is_served: impl Fn(usize) -> bool) 
                     "spec.rules[{index}].matches[{at}].path: gets no request, because the regular expression of \
                      spec.rules[{other}] comes first and takes them all; move this rule before that one, or use PathPrefix in both"
                 );
-                (index, why)
+                DroppedRule::new(index, why)
             }));
             earlier.extend(
                 beginning

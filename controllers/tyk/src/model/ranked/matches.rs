@@ -40,7 +40,7 @@ use crate::{
         },
         route::{
             backend::Resolved,
-            closed_rules::{self, Closing},
+            closed_rules::{self, Closing, DroppedRule},
             draft::{DraftGateway, Offer, build_claimant, certificates, read_record},
             parent::Parents,
             protection::Protection,
@@ -70,8 +70,7 @@ pub(in crate::model) struct Matching<'a> {
     actions: BTreeMap<usize, ActionsByPort>,
     /// The rules that answer 500 in place of dropped ones.
     stand_ins: BTreeMap<usize, Rule>,
-    /// The index of each dropped rule, and why.
-    pub(in crate::model) dropped: Vec<(usize, String)>,
+    pub(in crate::model) dropped: Vec<DroppedRule>,
     needs: DefinitionNeeds,
     /// The APIs that the route has in Tyk.
     record: RecordedIds,
@@ -138,12 +137,14 @@ impl<'a> Matching<'a> {
     fn serve_rules(&mut self, resolved: &[Vec<Resolved>], closing: Closing<'_>) {
         for (index, (rule, resolved)) in self.route.rules.iter().zip(resolved).enumerate() {
             if let Some(why) = closing.refuse_rule(index, rule, self.view.settings.extensions) {
-                self.dropped.push((index, why));
+                self.dropped.push(DroppedRule::new(index, why));
                 continue;
             }
             match self.plan_rule(index, rule, resolved) {
                 Ok(by_port) => _ = self.actions.insert(index, by_port),
-                Err(why) => self.dropped.push((index, format!("spec.rules[{index}].{why}"))),
+                Err(why) => self
+                    .dropped
+                    .push(DroppedRule::new(index, format!("spec.rules[{index}].{why}"))),
             }
         }
     }

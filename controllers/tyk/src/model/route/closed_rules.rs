@@ -110,16 +110,34 @@ pub(in crate::model) fn note_route(message: &mut String) {
     }
 }
 
-/// Says the same in the message about one dropped rule.
-pub(in crate::model) fn note_rule(dropped: &mut [(usize, String)], index: usize) {
-    if let Some((_, why)) = dropped.iter_mut().find(|(rule, _)| *rule == index)
-        && !is_closed(why)
-    {
-        why.push_str(RULE_NOTE);
+/// A rule that is not served, wholly or in part.
+#[derive(Clone, Debug)]
+pub(in crate::model) struct DroppedRule {
+    pub(in crate::model) index: usize,
+    /// Begins with a field path.
+    why: String,
+    /// The rule's matches answer 500.
+    pub(in crate::model) is_closed: bool,
+}
+
+impl DroppedRule {
+    pub(in crate::model) fn new(index: usize, why: String) -> Self {
+        Self {
+            index,
+            why,
+            is_closed: false,
+        }
+    }
+
+    pub(in crate::model) fn describe(&self) -> String {
+        let note = if self.is_closed { RULE_NOTE } else { "" };
+        format!("{}{note}", self.why)
     }
 }
 
-/// Whether the message about a dropped rule says that its matches answer 500.
-pub(in crate::model) fn is_closed(why: &str) -> bool {
-    why.ends_with(RULE_NOTE)
+/// Records that the matches of a dropped rule answer 500.
+pub(in crate::model) fn note_rule(dropped: &mut [DroppedRule], index: usize) {
+    if let Some(rule) = dropped.iter_mut().find(|rule| rule.index == index) {
+        rule.is_closed = true;
+    }
 }

@@ -7,7 +7,10 @@ use std::{
 
 use reconcile_kit::Condition;
 
-use super::parent::{DraftParent, ParentRefusal, Parents};
+use super::{
+    closed_rules::DroppedRule,
+    parent::{DraftParent, ParentRefusal, Parents},
+};
 use crate::{
     Settings,
     annotation::RecordedIds,
@@ -56,8 +59,7 @@ pub(in crate::model) struct DraftGateway {
     pub(in crate::model) failed: BTreeMap<String, String>,
     /// Rules by path, for messages.
     pub(in crate::model) rules: BTreeMap<String, Vec<usize>>,
-    /// Rules that are dropped: index and why.
-    pub(in crate::model) dropped: Vec<(usize, String)>,
+    pub(in crate::model) dropped: Vec<DroppedRule>,
 }
 
 /// A host that a parent does not serve, because it belongs to a listener that the parent does not attach to.

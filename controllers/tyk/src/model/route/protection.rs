@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, sync::Arc};
 use reconcile_kit::Condition;
 
 use super::{
-    closed_rules::{self, RuleClosing},
+    closed_rules::{DroppedRule, RuleClosing},
     definition, filter, mixed_paths,
     parent::ParentRefusal,
 };
@@ -365,10 +365,10 @@ impl<'a> Protection<'a> {
         self.rules.get(rule)?.spared.as_ref()
     }
 
-    fn describe_rule(&self, index: usize, rule: &Rule, dropped: &[(usize, String)]) -> (RuleDemand, String) {
+    fn describe_rule(&self, index: usize, rule: &Rule, dropped: &[DroppedRule]) -> (RuleDemand, String) {
         let base = self.find_base(index).filter(|_| rule.filters.redirect.is_none());
-        let base = match (dropped.iter().find(|(at, _)| *at == index), base) {
-            (Some((_, why)), _) if closed_rules::is_closed(why) => {
+        let base = match (dropped.iter().find(|one| one.index == index), base) {
+            (Some(one), _) if one.is_closed => {
                 return describe_plainly(RuleDemand::Closed);
             }
             (Some(_), _) => return describe_plainly(RuleDemand::Dropped),
@@ -389,12 +389,8 @@ impl<'a> Protection<'a> {
     }
 
     /// Returns the condition that tells what each rule demands; `None` if no rule is protected or closed.
-    pub(in crate::model) fn report(
-        &self,
-        route: &HttpRoute,
-        dropped: &[(usize, String)],
-    ) -> Option<Condition> {
-        let has_closed = dropped.iter().any(|(_, why)| closed_rules::is_closed(why));
+    pub(in crate::model) fn report(&self, route: &HttpRoute, dropped: &[DroppedRule]) -> Option<Condition> {
+        let has_closed = dropped.iter().any(|one| one.is_closed);
         if !has_closed && self.rules.iter().all(|rule| rule.base.is_none()) {
             return None;
         }

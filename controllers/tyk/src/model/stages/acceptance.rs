@@ -268,9 +268,8 @@ fn judge(
     let taken = gateway.taken.iter().filter(|taken| taken.parent == position);
     notes.extend(taken.map(describe_taken));
     notes.extend(to_own);
-    let mut dropped = gateway.dropped.clone();
-    dropped.extend(to_others);
-    Ok(report_rules(notes, dropped))
+    let dropped = gateway.dropped.iter().map(|rule| (rule.index, rule.describe()));
+    Ok(report_rules(notes, dropped.chain(to_others).collect()))
 }
 
 /// Builds the conditions of a parent whose APIs are written.

@@ -13,6 +13,7 @@ use crate::{
             bypasses::{Bypass, BypassCause, Closure},
             sample_requests::SampleRequest,
         },
+        route::closed_rules::DroppedRule,
     },
     objects::{HttpRoute, Key},
     verdict::{Notice, ParentVerdict, RouteVerdict},
@@ -108,7 +109,7 @@ fn describe_request(bypass: &Bypass, request: &SampleRequest, is_own: bool) -> S
 }
 
 /// Lists each rule that has closures, with the reason.
-pub(super) fn describe_closures(closures: &[&Closure], is_ranked: bool) -> Vec<(usize, String)> {
+pub(super) fn describe_closures(closures: &[&Closure], is_ranked: bool) -> Vec<DroppedRule> {
     let mut rules: BTreeMap<usize, &Closure> = BTreeMap::new();
     for closure in closures {
         rules.entry(closure.open.position.0).or_insert(closure);
@@ -127,7 +128,7 @@ pub(super) fn describe_closures(closures: &[&Closure], is_ranked: bool) -> Vec<(
             messages::host(closure.host.as_deref().or(closure.open.host.as_deref())),
             closure.protected_path,
         );
-        (rule, why)
+        DroppedRule::new(rule, why)
     });
     reasons.collect()
 }

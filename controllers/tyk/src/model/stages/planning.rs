@@ -16,7 +16,7 @@ use crate::{
         route::{
             backend::{self, Resolved},
             backend_tls,
-            closed_rules::{self, Closing},
+            closed_rules::{self, Closing, DroppedRule},
             draft::{Draft, DraftGateway, read_record},
             filter,
             identity_headers::guard_identity,
@@ -150,7 +150,9 @@ fn warn_of_demands(
     is_ranked: bool,
 ) -> Vec<(&'static str, String)> {
     let closures = describe_closures(&view.closures(&route.meta.key, &gateway.key), is_ranked);
-    let closed = closures.into_iter().map(|(_, why)| (CLOSED_BY_DEMAND, why));
+    let closed = closures
+        .into_iter()
+        .map(|rule| (CLOSED_BY_DEMAND, rule.describe()));
     closed.chain(warn_of_stray_demand(view, route, gateway)).collect()
 }
 
@@ -399,7 +401,7 @@ impl<'a> RoutePlanner<'a> {
         match (is_serving, dropped.is_empty()) {
             (true, _) => None,
             (false, true) => Some("spec.rules: there is no rule".to_owned()),
-            (false, false) => Some(messages::list(dropped.iter().map(|(_, why)| why.clone()))),
+            (false, false) => Some(messages::list(dropped.iter().map(DroppedRule::describe))),
         }
     }
 }

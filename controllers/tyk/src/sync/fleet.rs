@@ -329,7 +329,7 @@ impl Fleet {
             (OrphanOrigin::Swept, Some(false)) if !is_spared(id) => Some(Want::Owed),
             (OrphanOrigin::Swept, _) => None,
             // A new route has the same name, and may want the same documents in a moment.
-            (OrphanOrigin::Forgotten(at), Some(true)) if now < at + settings.hold => None,
+            (OrphanOrigin::Forgotten(at), Some(true)) if now < at + settings.dependency_wait => None,
             (OrphanOrigin::Forgotten(_), _) => Some(Want::Owed),
         };
         entry.update(|id, want| decide(id).filter(|_| *want == Want::Keep));

@@ -24,7 +24,7 @@ pub struct SyncSettings {
     pub slow_reload: (Duration, Duration),
     /// How long a change waits for that of another route: one that frees its host and path, writes a document that it
     /// names, or changes a document that names one of its removals.
-    pub hold: Duration,
+    pub dependency_wait: Duration,
     /// How long a change waits for the jobs of its partners, which must first record their ids in the API server.
     pub succession: Duration,
     /// The rate limit for drift checks of documents and certificates.
@@ -68,7 +68,7 @@ impl Default for SyncSettings {
             batch_time: Duration::from_secs(1),
             batch_writes: 32..=usize::MAX,
             slow_reload: (Duration::from_secs(5), Duration::from_secs(600)),
-            hold: Duration::from_secs(3),
+            dependency_wait: Duration::from_secs(3),
             succession: Duration::from_secs(30),
             checks_per_second: 20,
             check_every: Duration::from_secs(300),

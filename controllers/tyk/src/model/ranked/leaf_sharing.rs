@@ -101,7 +101,7 @@ pub(in crate::model) struct DocumentPart<'a> {
 /// Splits the matches of one port by the document of their leaves.
 ///
 /// The id of a path stays with the last protected rule there, so that a new rule beside it breaks no key, and so that no id
-/// turns from protected to open while another route's selector still leads to it. The stand-in for a dropped rule follows that
+/// turns from protected to open while another route's selector still leads to it. The closed form of a dropped rule follows that
 /// rule, because they may share a leaf.
 pub(in crate::model) fn split_by_document<'a>(
     choices: &[Choice<'a>],

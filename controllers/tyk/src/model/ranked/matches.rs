@@ -69,7 +69,7 @@ pub(in crate::model) struct Matching<'a> {
     /// The actions of each rule that gets APIs.
     actions: BTreeMap<usize, ActionsByPort>,
     /// The rules that answer 500 in place of dropped ones.
-    stand_ins: BTreeMap<usize, Rule>,
+    closed: BTreeMap<usize, Rule>,
     pub(in crate::model) dropped: Vec<DroppedRule>,
     needs: DefinitionNeeds,
     /// The APIs that the route has in Tyk.
@@ -117,7 +117,7 @@ impl<'a> Matching<'a> {
             gateway,
             doors,
             actions: BTreeMap::new(),
-            stand_ins: BTreeMap::new(),
+            closed: BTreeMap::new(),
             dropped: Vec::new(),
             needs: DefinitionNeeds::default(),
             record: read_record(view.settings, route).unwrap_or_default(),
@@ -128,7 +128,7 @@ impl<'a> Matching<'a> {
         }
         matching.close_rules(closing);
         let hidden = super::hidden_matches::list_hidden(route, |rule| {
-            matching.actions.contains_key(&rule) && !matching.stand_ins.contains_key(&rule)
+            matching.actions.contains_key(&rule) && !matching.closed.contains_key(&rule)
         });
         matching.dropped.extend(hidden);
         matching
@@ -155,11 +155,11 @@ impl<'a> Matching<'a> {
             rules.partition(|(index, _)| self.actions.contains_key(index));
         let served: Vec<&Match> = served.iter().flat_map(|(_, rule)| &rule.matches).collect();
         for (index, rule) in others {
-            let mut stand_ins = closing.list_stand_ins(index, rule, &served).into_iter();
-            let planned = stand_ins.find_map(|one| Some((self.plan_rule(index, &one, &[]).ok()?, one)));
-            if let Some((by_port, stand_in)) = planned {
+            let mut candidates = closing.list_closed_rules(index, rule, &served).into_iter();
+            let planned = candidates.find_map(|one| Some((self.plan_rule(index, &one, &[]).ok()?, one)));
+            if let Some((by_port, closed)) = planned {
                 self.actions.insert(index, by_port);
-                self.stand_ins.insert(index, stand_in);
+                self.closed.insert(index, closed);
                 closed_rules::note_rule(&mut self.dropped, index);
             }
         }
@@ -217,7 +217,7 @@ impl<'a> Matching<'a> {
 
     /// Whether some API does more than answer 500 in place of a dropped rule.
     pub(in crate::model) fn is_serving(&self) -> bool {
-        self.actions.len() > self.stand_ins.len()
+        self.actions.len() > self.closed.len()
     }
 
     /// Lists the matches on one port. Of two equal matches, the first one counts.
@@ -233,7 +233,7 @@ impl<'a> Matching<'a> {
             let Some((rule, actions)) = self.route.rules.get(*index).zip(by_port.get(&port)) else {
                 continue;
             };
-            let rule = self.stand_ins.get(index).unwrap_or(rule);
+            let rule = self.closed.get(index).unwrap_or(rule);
             for (at, matched) in rule.matches.iter().enumerate() {
                 choices.push(Choice {
                     position: (*index, at),
@@ -382,7 +382,7 @@ impl<'a> Matching<'a> {
         frame: &ApiPlan,
         protection: &Protection<'_>,
     ) -> Vec<Section<'c>> {
-        let is_served = |choice: &Choice<'_>| !self.stand_ins.contains_key(&choice.position.0);
+        let is_served = |choice: &Choice<'_>| !self.closed.contains_key(&choice.position.0);
         let mut sections = Vec::new();
         for part in split_by_document(choices, protection, is_served) {
             let base = part.base.clone();

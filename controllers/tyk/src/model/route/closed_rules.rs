@@ -68,7 +68,12 @@ impl Closing<'_> {
 
     /// Lists the rules without a backend that can take the place of a rule with extensions, the most exact first. `served`
     /// has the matches of the route's other rules.
-    pub(in crate::model) fn list_stand_ins(self, index: usize, rule: &Rule, served: &[&Match]) -> Vec<Rule> {
+    pub(in crate::model) fn list_closed_rules(
+        self,
+        index: usize,
+        rule: &Rule,
+        served: &[&Match],
+    ) -> Vec<Rule> {
         let is_spared = |one: &Match| served.iter().any(|other| takes_over(other, one));
         let matches = self.list_matches(index, rule, is_spared).into_iter();
         let exact: Vec<Match> = matches.map(|one| one.shorten(is_rankable)).collect();

@@ -44,14 +44,14 @@ impl Batch<'_> {
     }
 
     /// Returns the document of a write with its present certificates, if the new ones are not stored.
-    pub(super) fn find_stand_in(&self, write: &Write, shown: &Summary) -> Option<PackedApi> {
+    pub(super) fn find_fallback(&self, write: &Write, shown: &Summary) -> Option<PackedApi> {
         let missing = self.done.get(write.entry).map(|done| &done.certificates);
         let missing = missing.filter(|missing| !missing.is_empty())?;
         document::keep_certificates(&write.api, shown, |id| missing.contains_key(id))
     }
 
     /// Returns the write of such a document; `None` if Tyk serves it already. The next batch finds the difference, and tries again.
-    pub(super) fn write_stand_in(&mut self, write: Write, api: PackedApi, shown: &Summary) -> Option<Write> {
+    pub(super) fn write_fallback(&mut self, write: Write, api: PackedApi, shown: &Summary) -> Option<Write> {
         let write = Write {
             wanted: WantedVersion::of(&api, &write.owner, &self.shared.here, shown.nonce),
             api: Arc::new(api),

@@ -41,8 +41,8 @@ impl Batch<'_> {
                     if write.api.place.targets.is_empty() && *write.api.path != *document.path {
                         write.released = document.place.targets.clone();
                     }
-                    if let Some(api) = self.find_stand_in(&write, &document) {
-                        left.extend(self.write_stand_in(write, api, &document));
+                    if let Some(api) = self.find_fallback(&write, &document) {
+                        left.extend(self.write_fallback(write, api, &document));
                         continue;
                     }
                     match write.known {

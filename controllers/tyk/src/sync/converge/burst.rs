@@ -8,7 +8,7 @@ use std::{
 
 use tokio::time::Instant;
 
-use super::{holds::Holds, partners};
+use super::{dependencies::Dependencies, partners};
 use crate::{
     model::intersect_hosts,
     objects::{Key, KeyKind},
@@ -102,12 +102,12 @@ fn cut(entries: &[&Entry], observed: &Observed, limit: usize, now: Instant) -> O
     let batch = entries.iter().filter(|entry| taken.contains(entry.route()));
     let batch: Vec<&Entry> = batch.copied().collect();
     let (alone, together) = (
-        Holds::new(observed, batch.clone()),
-        Holds::new(observed, entries.to_vec()),
+        Dependencies::new(observed, batch.clone()),
+        Dependencies::new(observed, entries.to_vec()),
     );
     let needs_rest = batch
         .iter()
-        .any(|entry| alone.is_held(entry) && !together.is_held(entry));
+        .any(|entry| alone.must_wait(entry) && !together.must_wait(entry));
     (!needs_rest).then_some(taken)
 }
 

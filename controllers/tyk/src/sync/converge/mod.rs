@@ -23,8 +23,8 @@ use crate::{client::TykErrorClass, metrics::Share, verdict::Connection};
 
 mod burst;
 mod checker;
+mod dependencies;
 mod drift;
-mod holds;
 mod kept;
 mod marking;
 mod pacing;

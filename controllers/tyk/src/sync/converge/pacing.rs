@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use tokio::time::Instant;
 
-use super::{burst::Bound, holds::Holds, partners};
+use super::{burst::Bound, dependencies::Dependencies, partners};
 use crate::objects::Key;
 use crate::sync::{
     desired::{Desired, Entry},
@@ -74,7 +74,12 @@ impl Pacing {
         });
         let mut candidates: Vec<Candidate<'_>> = candidates.collect();
         candidates.sort_by_key(|candidate| candidate.since);
-        let limits = |one: &Candidate<'_>| [one.since + settings.hold, one.since + settings.succession];
+        let limits = |one: &Candidate<'_>| {
+            [
+                one.since + settings.dependency_wait,
+                one.since + settings.succession,
+            ]
+        };
         let next_limit = candidates.iter().flat_map(limits).filter(|at| *at > now).min();
         if !gets_no_traffic {
             let is_early = |one: &&Candidate<'_>| now < one.since + settings.succession;
@@ -119,18 +124,19 @@ impl Pacing {
     /// Drops the routes that wait for the change of another route.
     ///
     /// A route with a document about which calls fail has batches of its own, because such a call may take as long as an
-    /// operation may. It waits for the others as long as a hold lasts. After its batch, the others have their turn.
+    /// operation may. It waits for the others as long as for a dependency. After its batch, the others have their turn.
     fn drop_waiting(&mut self, member: &Member, candidates: &mut Vec<Candidate<'_>>, now: Instant) {
         let observed = member.shared.observed();
-        let is_overdue = |candidate: &Candidate<'_>| now >= candidate.since + member.shared.settings().hold;
-        let holds = Holds::new(
+        let is_overdue =
+            |candidate: &Candidate<'_>| now >= candidate.since + member.shared.settings().dependency_wait;
+        let dependencies = Dependencies::new(
             &observed,
             candidates.iter().map(|candidate| &**candidate.entry).collect(),
         );
-        let held = candidates
+        let dependent = candidates
             .iter()
-            .filter(|one| !is_overdue(one) && holds.is_held(one.entry));
-        let waiting = held.map(|one| one.entry.route().clone()).collect();
+            .filter(|one| !is_overdue(one) && dependencies.must_wait(one.entry));
+        let waiting = dependent.map(|one| one.entry.route().clone()).collect();
         drop_groups(candidates, waiting);
         let is_failing = |candidate: &Candidate<'_>| observed.documents.has_failures(candidate.entry);
         let has_overdue = candidates

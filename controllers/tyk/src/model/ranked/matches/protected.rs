@@ -39,7 +39,7 @@ impl Matching<'_> {
             .flat_map(|port| self.list_all_choices(*port));
         let matches: Arc<[RuleMatch]> = choices
             .map(|choice| {
-                let is_served = !self.stand_ins.contains_key(&choice.position.0);
+                let is_served = !self.closed.contains_key(&choice.position.0);
                 describe_match(self.route, protection, choice.position, choice.matched, is_served)
             })
             .collect();

@@ -11,7 +11,7 @@ use crate::sync::{
     observed::{DocumentState, Observed},
 };
 
-pub(super) struct Holds<'a> {
+pub(super) struct Dependencies<'a> {
     observed: &'a Observed,
     /// All entries that wait for a batch.
     entries: Vec<&'a Entry>,
@@ -21,7 +21,7 @@ pub(super) struct Holds<'a> {
     next: OnceCell<HashMap<&'a str, Option<&'a PackedApi>>>,
 }
 
-impl<'a> Holds<'a> {
+impl<'a> Dependencies<'a> {
     pub(super) fn new(observed: &'a Observed, entries: Vec<&'a Entry>) -> Self {
         Self {
             observed,
@@ -31,7 +31,7 @@ impl<'a> Holds<'a> {
         }
     }
 
-    pub(super) fn is_held(&self, entry: &Entry) -> bool {
+    pub(super) fn must_wait(&self, entry: &Entry) -> bool {
         self.lacks_place(entry) || self.lacks_target(entry) || self.removes_target(entry)
     }
 

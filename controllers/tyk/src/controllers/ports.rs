@@ -74,10 +74,7 @@ pub(super) struct PortEffects {
 impl PortEffects {
     pub(super) fn new(index: Index, sync: Arc<Fleets>, handshakes: Handshakes, controller: String) -> Self {
         Self {
-            shared: SharedWriter {
-                index: index.clone(),
-                sync: Arc::clone(&sync),
-            },
+            shared: SharedWriter::new(index.clone(), Arc::clone(&sync)),
             index,
             sync,
             handshakes,

@@ -3,10 +3,11 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
+    sync::{Arc, Weak},
     time::Duration,
 };
 
+use parking_lot::Mutex;
 use reconcile_kit::Outcome;
 use tokio::time::{Instant, sleep};
 
@@ -31,8 +32,15 @@ const AWAIT_USERS: Outcome = Outcome::Waiting {
 
 #[derive(Clone)]
 pub(super) struct SharedWriter {
-    pub(super) index: Index,
-    pub(super) sync: Arc<Fleets>,
+    index: Index,
+    sync: Arc<Fleets>,
+    packed: Arc<Mutex<Vec<PackedDemand>>>,
+}
+
+/// The documents of one demand, which each reconcile of a redirect or a mirror submits.
+struct PackedDemand {
+    source: Weak<SharedApis>,
+    apis: Vec<Arc<PackedApi>>,
 }
 
 /// Returns the owner of a Gateway's shared APIs, in the installation of another owner.
@@ -41,15 +49,6 @@ fn derive_owner(other: &Owner, gateway: &Key) -> Owner {
         route: gateway.to_shared_owner(),
         uid: String::new(),
         ..other.clone()
-    }
-}
-
-fn build_job(owner: Owner, shared: &SharedApis) -> Job {
-    // A plan without a definition and without a user's text has a document.
-    let apis = shared.plans.iter().filter_map(|plan| translate(plan).ok());
-    Job {
-        apis: apis.map(|api| Arc::new(PackedApi::from(api))).collect(),
-        ..Job::new(owner)
     }
 }
 
@@ -65,6 +64,37 @@ fn blame_shared(id: &str, trouble: &Trouble) -> Trouble {
 }
 
 impl SharedWriter {
+    pub(super) fn new(index: Index, sync: Arc<Fleets>) -> Self {
+        Self {
+            index,
+            sync,
+            packed: Arc::default(),
+        }
+    }
+
+    fn build_job(&self, owner: Owner, shared: &Arc<SharedApis>) -> Job {
+        Job {
+            apis: self.pack_once(shared),
+            ..Job::new(owner)
+        }
+    }
+
+    fn pack_once(&self, shared: &Arc<SharedApis>) -> Vec<Arc<PackedApi>> {
+        let (mut packed, source) = (self.packed.lock(), Arc::downgrade(shared));
+        if let Some(known) = packed.iter().find(|one| one.source.ptr_eq(&source)) {
+            return known.apis.clone();
+        }
+        packed.retain(|one| one.source.strong_count() > 0);
+        // A plan without a definition and without a user's text has a document.
+        let documents = shared.plans.iter().filter_map(|plan| translate(plan).ok());
+        let apis: Vec<_> = documents.map(|api| Arc::new(PackedApi::from(api))).collect();
+        packed.push(PackedDemand {
+            source,
+            apis: apis.clone(),
+        });
+        apis
+    }
+
     /// Waits until a Tyk serves the shared APIs that a route uses there. Returns the route's APIs that lack one.
     pub(super) async fn serve_route(
         &self,
@@ -83,7 +113,7 @@ impl SharedWriter {
                 continue;
             };
             let done = self
-                .submit(&shared, build_job(derive_owner(route, gateway), &shared))
+                .submit(&shared, self.build_job(derive_owner(route, gateway), &shared))
                 .await;
             if let Some((id, trouble)) = done.troubled.first_key_value() {
                 let own = users.iter().filter(|plan| plan.gateway == *gateway);
@@ -128,7 +158,7 @@ impl SharedWriter {
     }
 
     async fn serve(&self, owner: Owner, gateway: &Key, shared: &Arc<SharedApis>) -> Outcome {
-        let job = build_job(owner.clone(), shared);
+        let job = self.build_job(owner.clone(), shared);
         let done = self.submit(shared, job.clone()).await;
         // A route may just have written an API that this demand lacks.
         let is_current =

@@ -5,10 +5,8 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use super::Index;
 use crate::{
-    annotation::RecordedIds,
-    installation::markers,
     model::Vacancy,
-    objects::{Key, KeyKind},
+    objects::Key,
     translate::identity,
     verdict::{RouteVerdict, partner::Partner},
 };
@@ -68,7 +66,7 @@ impl Index {
     }
 
     /// Finds a route that may take a protected path from this one, and cannot get an API for it yet.
-    pub(crate) fn find_unserved_heir(&self, route: &Key, controller: &str) -> Option<Key> {
+    pub(crate) fn find_unserved_heir(&self, route: &Key) -> Option<Key> {
         let heirs: Vec<(Key, String)> = {
             let state = self.0.state.lock();
             let earlier = self.0.served.lock().confirmed.get(route).cloned();
@@ -79,31 +77,10 @@ impl Index {
                 .collect()
         };
         let unserved = heirs.into_iter().find(|(heir, id)| {
-            self.read_record(heir, controller)
+            self.read_record(heir)
                 .is_some_and(|recorded| !recorded.has_anywhere(id))
         });
         unserved.map(|(heir, _)| heir)
-    }
-
-    /// Reads the ids in the annotation of a cached route.
-    fn read_record(&self, route: &Key, controller: &str) -> Option<RecordedIds> {
-        let (caches, name) = (self.0.caches.as_ref()?, markers::annotation(controller));
-        let recorded = if route.kind == KeyKind::GrpcRoute {
-            caches
-                .grpc_routes
-                .store()
-                .get(&route.namespace, &route.name)?
-                .annotation(&name)
-                .map(RecordedIds::parse)
-        } else {
-            caches
-                .routes
-                .store()
-                .get(&route.namespace, &route.name)?
-                .annotation(&name)
-                .map(RecordedIds::parse)
-        };
-        Some(recorded.unwrap_or_default())
     }
 
     /// Whether the last reconcile of a route could not write some of its APIs.

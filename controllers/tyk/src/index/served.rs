@@ -94,20 +94,25 @@ impl Index {
 
     /// Returns the ids in the annotation of a route. Any user may have written them.
     pub(crate) fn list_recorded(&self, route: &Key) -> RecordedIds {
+        self.read_record(route).unwrap_or_default()
+    }
+
+    /// Like [`Self::list_recorded`]; `None` if the cache lacks the route.
+    pub(super) fn read_record(&self, route: &Key) -> Option<RecordedIds> {
         fn read<M: Marker>(routes: &Handle<Watched<M>>, route: &Key, name: &str) -> Option<RecordedIds> {
-            Some(RecordedIds::parse(
-                routes
-                    .store()
-                    .get(&route.namespace, &route.name)?
-                    .annotation(name)?,
-            ))
+            let cached = routes.store().get(&route.namespace, &route.name)?;
+            Some(
+                cached
+                    .annotation(name)
+                    .map(RecordedIds::parse)
+                    .unwrap_or_default(),
+            )
         }
         let name = markers::annotation(self.0.state.lock().model().controller_name());
-        let recorded = self.0.caches.as_ref().and_then(|caches| match route.kind {
+        self.0.caches.as_ref().and_then(|caches| match route.kind {
             KeyKind::GrpcRoute => read(&caches.grpc_routes, route, &name),
             _ => read(&caches.routes, route, &name),
-        });
-        recorded.unwrap_or_default()
+        })
     }
 
     fn list_unsettled_of<M: Marker>(&self, routes: &Handle<Watched<M>>) -> Vec<UnsettledRoute> {

@@ -14,7 +14,6 @@ use reconcile_kit::{
     ApiKind,
     cache::{Cached, Change, Handle, Scope, Selector, WatchGuard, WatchHub},
 };
-use serde_json::json;
 
 use super::{
     cached::{
@@ -244,10 +243,11 @@ impl Watches {
                 let mut labels = new.labels().clone();
                 labels.insert("kubernetes.io/metadata.name".to_owned(), name.clone());
                 let key = Key::cluster(name);
+                let mut marks = new.annotations().iter().chain(new.labels());
                 let namespace = objects::Namespace {
                     key: key.clone(),
                     labels,
-                    has_stray_demand: objects::requires_authentication(&json!({"metadata": new.metadata})),
+                    has_stray_demand: marks.any(|(name, value)| objects::is_demand(name, value)),
                 };
                 Some(Message::Seen {
                     source,

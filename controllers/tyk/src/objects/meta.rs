@@ -297,7 +297,12 @@ fn is_like_demand(name: &str) -> bool {
 pub fn requires_authentication(object: &Value) -> bool {
     let maps = ["/metadata/annotations", "/metadata/labels"].into_iter();
     let mut entries = maps.filter_map(|at| object.pointer(at)?.as_object()).flatten();
-    entries.any(|(name, value)| *value != "false" && is_like_demand(name))
+    entries.any(|(name, value)| is_demand(name, value.as_str().unwrap_or_default()))
+}
+
+/// Whether one annotation or label demands authentication.
+pub(crate) fn is_demand(name: &str, value: &str) -> bool {
+    value != "false" && is_like_demand(name)
 }
 
 /// Returns the labels of an object.

@@ -42,6 +42,7 @@ pub use definition::TykOasApiDefinition;
 pub use gateway::Gateway;
 pub use grant::ReferenceGrant;
 pub use listener_set::ListenerSet;
+pub(crate) use meta::is_demand;
 pub use meta::requires_authentication;
 pub use meta::{GATEWAY_GROUP, Key, KeyKind, KeyParts, Meta, Scope};
 pub(crate) use problem::Quoted;

@@ -32,18 +32,26 @@ fn read_generation(object: &Value) -> Option<i64> {
 /// Whether a list in a status has an entry with this field and value, in which a condition is True at this generation.
 pub(crate) fn was_true(
     entries: Option<&Value>,
-    (field, value): (&str, &str),
+    key: (&str, &str),
     type_: &str,
     generation: Option<i64>,
 ) -> bool {
-    let entry = list(entries).find(|entry| read_text(entry, field) == value);
-    let condition = entry.and_then(|entry| find_condition(entry, type_));
-    condition.is_some_and(|condition| is_true(condition, generation))
+    find_entry_condition(entries, key, type_).is_some_and(|condition| is_true(condition, generation))
+}
+
+fn find_entry_condition<'a>(
+    entries: Option<&'a Value>,
+    (field, value): (&str, &str),
+    type_: &str,
+) -> Option<&'a Value> {
+    find_condition(
+        list(entries).find(|entry| read_text(entry, field) == value)?,
+        type_,
+    )
 }
 
 fn find_listener_condition<'a>(owner: &'a Value, listener: &str, type_: &str) -> Option<&'a Value> {
-    let entry = list(owner.pointer("/status/listeners")).find(|entry| read_text(entry, "name") == listener);
-    find_condition(entry?, type_)
+    find_entry_condition(owner.pointer("/status/listeners"), ("name", listener), type_)
 }
 
 /// Returns the port of Tyk that `spec.dataPlanes` last gave a listener of a Gateway or ListenerSet.

@@ -248,7 +248,7 @@ fn every_request_reaches_the_rule_that_the_reference_matcher_names() {
             .ok()
             .map(|sets| sets.parse().unwrap());
         let sets: usize = given.unwrap_or(if site.is_real { 20 } else { 200 });
-        let mut dice = Dice(TestRng::from_seed(RngAlgorithm::ChaCha, &[7; 32]));
+        let mut dice = Dice::new(u64::from_le_bytes([7; 8]));
         let (mut routes, mut listeners, mut served) = (BTreeMap::new(), Value::Null, 0);
         for set in 0..sets {
             // Each set changes some routes of the one before, so that the others' documents must follow.

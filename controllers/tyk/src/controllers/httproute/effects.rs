@@ -21,8 +21,8 @@ use super::{
     metadata::RouteMetadata,
     outcome::SyncResult,
     standbys::{self, DueStandbys},
-    succession::{self, Deferral},
-    sync_plan::{Leftover, SyncPlan, TykTask, WantedApi, plan_sync},
+    succession,
+    sync_plan::{Leftover, SyncPlan, TykTask, WantedApi},
     unplanned::RecordedTyks,
     waiting::WaitingRoom,
 };
@@ -77,10 +77,7 @@ impl RouteEffects {
         Self {
             finalizer: markers::finalizer(controller_name),
             finder: TykFinder::new(index.clone(), Arc::clone(&sync), contexts, record),
-            shared: SharedWriter {
-                index: index.clone(),
-                sync: Arc::clone(&sync),
-            },
+            shared: SharedWriter::new(index.clone(), Arc::clone(&sync)),
             sync,
             index,
             events,
@@ -172,20 +169,21 @@ impl RouteEffects {
         unreached
     }
 
-    /// Plans the work and records the contexts that it uses. Also returns the skipped tasks, and the ids that the route had.
-    async fn prepare_tasks(&self, plan: &RoutePlan) -> (SyncPlan, Unreached, RecordedIds) {
-        let known = self.recall_ids(plan).await;
-        let mut sync_plan = plan_sync(&plan.wanted, known.clone());
-        let unreached = self
-            .probe_new_tyks(&plan.owner.route, &mut sync_plan, &known)
-            .await;
+    /// Records the contexts that the work uses, and returns the skipped tasks. `known` has the ids that the route had.
+    async fn prepare_tasks(
+        &self,
+        plan: &RoutePlan,
+        sync_plan: &mut SyncPlan,
+        known: &RecordedIds,
+    ) -> Unreached {
+        let unreached = self.probe_new_tyks(&plan.owner.route, sync_plan, known).await;
         for (number, task) in sync_plan.tasks.iter().enumerate() {
             if !unreached.contains_key(&number) {
                 self.finder.record.add(&task.connection).await;
             }
         }
-        self.sync.keep(&list_untouched(plan, &sync_plan));
-        (sync_plan, unreached, known)
+        self.sync.keep(&list_untouched(plan, sync_plan));
+        unreached
     }
 
     /// Fails if a sweep has found further APIs of the route since the plan. They must go before the status or the finalizer
@@ -381,14 +379,6 @@ impl RouteEffects {
         Some(Box::new((plan, due)))
     }
 
-    /// A route all of whose Gateways serve it has no heir that waits for a connection.
-    async fn defer_removals(&self, plan: &RoutePlan) -> Option<Box<Deferral>> {
-        if plan.verdict.keep.is_empty() && !plan.verdict.apis.is_empty() {
-            return None;
-        }
-        succession::defer_removals(&self.index, plan, self.recall_ids(plan).await)
-    }
-
     async fn publish_events<M: RouteKind>(&self, route: &Watched<M>, result: &SyncResult) {
         let about = reference(route);
         for event in &result.events {
@@ -491,12 +481,12 @@ impl<M: RouteKind> Effects<RouteController<M>> for RouteEffects {
     ) -> Result<RouteDone, ReconcileError> {
         let closed = Box::pin(self.close_kept(plan)).await;
         let plan = closed.as_deref().map_or(plan, |(plan, _)| plan);
-        let deferral = Box::pin(self.defer_removals(plan)).await;
+        let known = Box::pin(self.recall_ids(plan)).await;
+        let (mut sync_plan, deferral) = succession::plan_work(&self.index, plan, &known);
         let plan = deferral.as_deref().map_or(plan, |deferral| &deferral.plan);
-        let route = &plan.owner.route;
-        let digest = plan.wanted.digest(&plan.owner);
+        let (route, digest) = (&plan.owner.route, plan.wanted.digest(&plan.owner));
         // Many reconciles wait for Tyk at once. The other steps are boxed, so that they take no memory meanwhile.
-        let (mut sync_plan, unreached, known) = Box::pin(self.prepare_tasks(plan)).await;
+        let unreached = Box::pin(self.prepare_tasks(plan, &mut sync_plan, &known)).await;
         if !known.is_empty() && plan.recorded_digest.as_ref() != Some(&digest) {
             Box::pin(self.await_port_apis(plan)).await;
         }

@@ -38,14 +38,29 @@ pub(super) struct Deferral {
     pub(super) heir: Key,
 }
 
-/// Puts off the removals of a route while its heir cannot be written. That ends with the fault of their Gateway.
-pub(super) fn defer_removals(index: &Index, plan: &RoutePlan, known: RecordedIds) -> Option<Box<Deferral>> {
-    let sync_plan = plan_sync(&plan.wanted, known);
-    let removed = list_removed(&sync_plan);
+/// Plans the work of a route. Puts off its removals while its heir cannot be written, which ends with the fault of their Gateway.
+pub(super) fn plan_work(
+    index: &Index,
+    plan: &RoutePlan,
+    known: &RecordedIds,
+) -> (SyncPlan, Option<Box<Deferral>>) {
+    let sync_plan = plan_sync(&plan.wanted, known.clone());
+    match defer_removals(index, plan, &sync_plan) {
+        Some(deferral) => (plan_sync(&deferral.plan.wanted, known.clone()), Some(deferral)),
+        None => (sync_plan, None),
+    }
+}
+
+fn defer_removals(index: &Index, plan: &RoutePlan, sync_plan: &SyncPlan) -> Option<Box<Deferral>> {
+    // A route all of whose Gateways serve it has no heir that waits for a connection.
+    if plan.verdict.keep.is_empty() && !plan.verdict.apis.is_empty() {
+        return None;
+    }
+    let removed = list_removed(sync_plan);
     if removed.is_empty() {
         return None;
     }
-    let heir = index.find_unserved_heir(&plan.owner.route, &plan.owner.controller)?;
+    let heir = index.find_unserved_heir(&plan.owner.route)?;
     let mut plan = plan.clone();
     plan.wanted.keep.extend(removed.into_iter().map(str::to_owned));
     Some(Box::new(Deferral { plan, heir }))

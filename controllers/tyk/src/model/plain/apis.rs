@@ -18,7 +18,7 @@ use crate::{
         route::{
             backend::Resolved,
             closed_rules::Closing,
-            draft::{DraftGateway, build_claimant, certificates},
+            draft::{DraftGateway, certificates},
             parent::{DraftParent, Parents, attached_parents},
             presence::{build_presence, describe_match},
             protection::Protection,
@@ -203,10 +203,7 @@ impl<'a> PlainPlanner<'a, '_> {
             .filter(|l| l.broken.is_none());
         let certificates = certificates(route, valid);
         draft.refusal.clone_from(&protection.refusal);
-        let claimant = |(host, parents): &(&Option<String>, Parents)| {
-            build_claimant(route, gateway, connection.mode, host.as_deref(), parents)
-        };
-        let claimants: Vec<_> = hosts.iter().map(claimant).collect();
+        let claimants = Vec::from_iter(draft.presences.iter().map(|one| Arc::clone(&one.claimant)));
         for (path, group) in &groups {
             let first_rule = group.rules.first();
             let plan = ApiPlan {

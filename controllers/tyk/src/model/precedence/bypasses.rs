@@ -163,6 +163,7 @@ impl Bypasses {
             findings: Findings::default(),
             effort: Effort::default(),
             known: HashMap::new(),
+            closures: HashMap::new(),
         };
         for presence in self.routes.get(route).into_iter().flatten() {
             search.visit(presence);
@@ -218,6 +219,8 @@ struct BypassSearch<'a> {
     effort: Effort,
     /// The results by their matches, which the hosts of a route share.
     known: HashMap<Vec<&'a Match>, SearchResult>,
+    /// The closures of each open route that the search has met.
+    closures: HashMap<&'a Key, Vec<&'a Closure>>,
 }
 
 impl<'a> BypassSearch<'a> {
@@ -248,7 +251,11 @@ impl<'a> BypassSearch<'a> {
         let earlier = near.iter().filter(|other| takes_first(**other, open, host));
         let mut earlier: Vec<&Match> = earlier.map(|other| &other.rule.matched).collect();
         if !closes {
-            let closures = self.index.list_closures(theirs).into_iter();
+            let (index, known) = (self.index, self.closures.entry(theirs));
+            let closures = known
+                .or_insert_with(|| index.list_closures(theirs))
+                .iter()
+                .copied();
             earlier.extend(
                 closures
                     .filter(|one| one.covers(open, host))

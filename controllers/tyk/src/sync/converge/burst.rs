@@ -2,6 +2,7 @@
 //! Pure.
 
 use std::{
+    borrow::Cow,
     collections::{BTreeSet, HashMap, HashSet},
     time::Duration,
 };
@@ -30,16 +31,23 @@ pub(super) struct Speed {
 
 /// What waits in one line: the routes of a namespace, or its policies.
 #[derive(Debug, PartialEq, Eq, Hash)]
-struct Queue {
-    namespace: String,
+struct Queue<'a> {
+    namespace: Cow<'a, str>,
     has_policies: bool,
 }
 
-impl Queue {
-    fn of(route: &Key) -> Self {
+impl<'a> Queue<'a> {
+    fn of(route: &'a Key) -> Self {
         Self {
-            namespace: route.namespace.clone(),
+            namespace: Cow::Borrowed(&route.namespace),
             has_policies: route.kind == KeyKind::PolicyOwner,
+        }
+    }
+
+    fn into_owned(self) -> Queue<'static> {
+        Queue {
+            namespace: Cow::Owned(self.namespace.into_owned()),
+            has_policies: self.has_policies,
         }
     }
 }
@@ -49,7 +57,7 @@ impl Queue {
 pub(super) struct Bound {
     pub(super) speed: Speed,
     /// The queues of which the last batch left something over.
-    backlog: HashSet<Queue>,
+    backlog: HashSet<Queue<'static>>,
 }
 
 impl Bound {
@@ -69,7 +77,8 @@ impl Bound {
             now,
         );
         let left = routes.filter(|route| taken.as_ref().is_some_and(|taken| !taken.contains(route)));
-        self.backlog = left.map(Queue::of).collect();
+        let queues: HashSet<Queue<'_>> = left.map(Queue::of).collect();
+        self.backlog = queues.into_iter().map(Queue::into_owned).collect();
         taken
     }
 
@@ -113,7 +122,7 @@ fn cut(entries: &[&Entry], observed: &Observed, limit: usize, now: Instant) -> O
 
 /// Takes entries until they have `limit` writes. Namespaces take turns, and so do the routes and the policies of each.
 fn take_turns(entries: &[&Entry], limit: usize, count_writes: impl Fn(&Entry) -> usize) -> BTreeSet<Key> {
-    let mut queued: HashMap<Queue, usize> = HashMap::new();
+    let mut queued: HashMap<Queue<'_>, usize> = HashMap::new();
     let mut turns = Vec::new();
     for &entry in entries {
         let route = entry.route();
@@ -184,7 +193,7 @@ mod tests {
         };
         let settings = SyncSettings::default();
         assert_eq!(bound.count_writes([&shop].into_iter(), &settings), 200);
-        bound.backlog.insert(Queue::of(&shop));
+        bound.backlog.insert(Queue::of(&shop).into_owned());
         assert_eq!(bound.count_writes([&shop].into_iter(), &settings), 400);
         assert_eq!(bound.count_writes([&shop, &lab].into_iter(), &settings), 200);
     }

@@ -171,7 +171,7 @@ impl SharedWriter {
             let ids = one.job.remove.iter();
             ids.map(|id| (one.connection.digest(), id.clone()))
         });
-        let busy = Vec::from_iter((!job.apis.is_empty()).then(|| shared.connection.digest()));
+        let busy = Vec::from_iter((!job.apis.is_empty()).then(|| Arc::clone(&shared.connection)));
         self.sync.keep(&Untouched {
             owner,
             kept: kept.collect(),

@@ -214,7 +214,10 @@ impl Fleet {
     pub(super) fn keep(&self, untouched: &Untouched) {
         let mut state = self.state();
         let route = &untouched.owner.route;
-        let is_busy = untouched.busy.contains(&self.here);
+        let is_busy = untouched
+            .busy
+            .iter()
+            .any(|one| one.tyk() == state.desired.latest.tyk());
         let mut kept = untouched
             .kept
             .iter()
@@ -226,7 +229,8 @@ impl Fleet {
         if kept.peek().is_none() && state.desired.get(route).is_none() {
             state.desired.unplanned.remove(route);
         } else {
-            let was_unplanned = state.desired.unplanned.contains(route);
+            let was_unplanned = state.desired.unplanned.contains(route)
+                || (!state.desired.is_listed && state.desired.get(route).is_none());
             let mut entry = state.copy_entry(&untouched.owner);
             entry.orphan = None;
             if !is_busy {

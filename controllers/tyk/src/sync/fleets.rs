@@ -264,6 +264,13 @@ impl Fleets {
 
     /// Learns what a reconcile leaves alone, before its jobs. Replicas that lack a kept API get a copy.
     pub fn keep(&self, untouched: &Untouched) {
+        // A fleet that only the job starts would take that job for all that the route wants.
+        if !untouched.kept.is_empty() {
+            untouched
+                .busy
+                .iter()
+                .for_each(|connection| self.sweep(connection));
+        }
         self.list().iter().for_each(|fleet| fleet.keep(untouched));
     }
 

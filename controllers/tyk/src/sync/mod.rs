@@ -133,7 +133,7 @@ pub struct Untouched {
     /// Tyk ([`Connection::digest`]) and id of each recorded API that no job writes or removes.
     pub kept: Vec<(String, String)>,
     /// The Tyks to which this reconcile writes. Elsewhere, all APIs of the route stay as they are.
-    pub busy: Vec<String>,
+    pub busy: Vec<Arc<Connection>>,
     /// A missing or invalid context keeps the documents of the kept APIs from being built.
     pub is_held: bool,
 }

@@ -1,11 +1,11 @@
 //! Created, updated, moved, removed, found otherwise, taken over: what one process does to one Tyk.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use routewright_tyk::{
     client::TykErrorClass,
     objects::Key,
-    sync::{SyncSettings, Trouble},
+    sync::{SyncSettings, Trouble, Untouched},
     translate::stamp,
 };
 use serde_json::{Value, json};
@@ -441,4 +441,18 @@ async fn what_the_dashboard_holds_belongs_to_the_owners_of_the_context() {
     stage.tyk().clear_faults();
     next.clean(job("b", vec![api(3, "/c")])).await;
     assert_eq!(stage.tyk().owners(&id(3)), Some(theirs));
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_first_route_of_a_process_keeps_its_apis_beside_those_of_its_job() {
+    let stage = Stage::new(BOTH[0]).await;
+    stage.actors.keep(&Untouched {
+        owner: owner("a"),
+        kept: vec![(stage.connection.digest(), id(1))],
+        busy: vec![Arc::clone(&stage.connection)],
+        is_held: true,
+    });
+    stage.clean(job("a", vec![api(2, "/front")])).await;
+    let known = stage.actors.known_ids(&owner("a").route);
+    assert_eq!(known[0].1, [id(1), id(2)].into());
 }

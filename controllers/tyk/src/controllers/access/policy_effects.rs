@@ -419,7 +419,7 @@ impl PolicyEffects {
                 run.left.insert(entry);
             }
         }
-        let busy = tasks.iter().map(|task| task.connection.digest()).collect();
+        let busy = tasks.iter().map(|task| Arc::clone(&task.connection)).collect();
         self.places.sync.keep(&Untouched {
             owner,
             kept,

@@ -81,7 +81,7 @@ pub(super) fn list_untouched(plan: &RoutePlan, sync_plan: &SyncPlan) -> Untouche
         busy: sync_plan
             .tasks
             .iter()
-            .map(|task| task.place.tyk.clone())
+            .map(|task| Arc::clone(&task.connection))
             .collect(),
     }
 }

@@ -19,20 +19,68 @@ const HEAD: &str = "# Kinds and their fields
 Every field that the CRDs declare. *Open* marks an object that keeps fields which are not listed, so that what was written
 for another operator of the group survives. Routewright [reports such fields](garage-conditions.md#unknown-fields) in the Garage
 kinds. `routewright crds` prints the CRDs.
+
+Every status also has `observedGeneration`: the `metadata.generation` that it describes, or -1 until a controller has seen the object.
 ";
+
+/// The objects whose fields the page has listed so far.
+#[derive(Default)]
+struct Listed<'a> {
+    /// The kind that is being written.
+    kind: &'a str,
+    objects: Vec<ListedObject<'a>>,
+}
+
+struct ListedObject<'a> {
+    kind: &'a str,
+    path: String,
+    schema: &'a JSONSchemaProps,
+}
+
+impl<'a> Listed<'a> {
+    /// Returns the sentence that replaces the fields of an object, if a reader has them already. Otherwise records the object.
+    fn refer_or_add(&mut self, path: &str, schema: &'a JSONSchemaProps) -> Option<String> {
+        if schema
+            .properties
+            .as_ref()?
+            .keys()
+            .eq(["matchExpressions", "matchLabels"])
+        {
+            return Some(" It has Kubernetes' `matchLabels` and `matchExpressions`.".to_owned());
+        }
+        let mut objects = self.objects.iter();
+        match objects
+            .find(|one| one.schema.properties == schema.properties && one.schema.required == schema.required)
+        {
+            Some(same) if same.kind == self.kind => Some(format!(" Fields as in `{}`.", same.path)),
+            Some(same) => Some(format!(" Fields as in {}'s `{}`.", same.kind, same.path)),
+            None => {
+                let (kind, path) = (self.kind, path.to_owned());
+                self.objects.push(ListedObject { kind, path, schema });
+                None
+            }
+        }
+    }
+}
 
 /// The whole page.
 pub fn page() -> Result<String, GenerateError> {
     let mut text = HEAD.to_owned();
-    for crd in all()? {
+    let (crds, mut listed) = (all()?, Listed::default());
+    for crd in &crds {
         // Writing to a String cannot fail.
-        let _ = write_kind(&mut text, &crd);
+        let _ = write_kind(&mut text, crd, &mut listed);
     }
     Ok(text)
 }
 
-fn write_kind(text: &mut String, crd: &CustomResourceDefinition) -> std::fmt::Result {
+fn write_kind<'a>(
+    text: &mut String,
+    crd: &'a CustomResourceDefinition,
+    listed: &mut Listed<'a>,
+) -> std::fmt::Result {
     let names = &crd.spec.names;
+    listed.kind = &names.kind;
     for version in &crd.spec.versions {
         let Some(root) = version
             .schema
@@ -73,7 +121,7 @@ fn write_kind(text: &mut String, crd: &CustomResourceDefinition) -> std::fmt::Re
             }
             writeln!(text, "\n### {} {part}\n", names.kind)?;
             writeln!(text, "| field | type | what |\n|---|---|---|")?;
-            write_fields(text, part, schema)?;
+            write_fields(text, part, schema, listed)?;
         }
     }
     Ok(())
@@ -96,23 +144,32 @@ fn write_rules(text: &mut String, root: &JSONSchemaProps) -> std::fmt::Result {
 }
 
 /// The fields of an object, each followed by those below it.
-fn write_fields(text: &mut String, path: &str, schema: &JSONSchemaProps) -> std::fmt::Result {
+fn write_fields<'a>(
+    text: &mut String,
+    path: &str,
+    schema: &'a JSONSchemaProps,
+    listed: &mut Listed<'a>,
+) -> std::fmt::Result {
     for (name, field) in schema.properties.iter().flatten() {
         let below = format!("{path}.{name}");
         let required = schema.required.iter().flatten().any(|required| required == name);
+        if name == "observedGeneration" && path == "status" {
+            continue;
+        }
+        let (inner, inner_path) = find_inner(field, below.clone());
+        // Conditions look the same everywhere.
+        let inner = inner.filter(|_| name != "conditions");
+        let reference = inner.and_then(|inner| listed.refer_or_add(&inner_path, inner));
         writeln!(
             text,
-            "| `{below}` | {}{} | {} |",
+            "| `{below}` | {}{} | {}{} |",
             type_of(field),
             if required { ", required" } else { "" },
-            describe_field(field)
+            describe_field(field),
+            reference.as_deref().unwrap_or_default()
         )?;
-        // Conditions look the same everywhere.
-        if name != "conditions" {
-            let (inner, path) = find_inner(field, below);
-            if let Some(inner) = inner {
-                write_fields(text, &path, inner)?;
-            }
+        if let (Some(inner), None) = (inner, reference) {
+            write_fields(text, &inner_path, inner, listed)?;
         }
     }
     Ok(())
@@ -225,6 +282,8 @@ mod tests {
             "| `spec.websiteExposure.hostnames` | list of string |",
             "| `spec.dataPlane.serviceRef.name` | string, required |",
             "| `spec.tykOAS.configmapRef.keyName` | string |",
+            // A GarageKey refers to the fields of a GarageBucket.
+            "| `spec.clusterRef.name` | string, required |",
         ] {
             assert_eq!(
                 rows.iter().filter(|row| row.starts_with(field)).count(),

@@ -75,7 +75,7 @@ pub enum Refusal {
     Base(String),
 }
 
-/// The id of an API: derived from route, path, Gateway and hostname, and from nothing else (source: API Identity).
+/// The id of an API: derived from route, path, Gateway and hostname, and from nothing else.
 ///
 /// The fields are hashed with their lengths in front, so that no two lists of fields read alike.
 pub fn identity(plan: &ApiPlan) -> String {

@@ -20,7 +20,7 @@ use crate::{
     verdict::{ApiPlan, CertificateUse},
 };
 
-/// The Tyk OAS API of a plan (source: API Configuration).
+/// The Tyk OAS API of a plan.
 ///
 /// Pure; the same plan gives the same bytes. With an attached definition the document is the definition's, completed by
 /// what the route sets; [`super::attach::conflict`] must have found nothing.

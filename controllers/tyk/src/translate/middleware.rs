@@ -49,7 +49,7 @@ pub(super) struct Mock {
 
 /// Chooses the middleware for a plan.
 ///
-/// 404 for methods that no rule matches (source: API Identity): an allow list of the matched ones whose refusal is
+/// 404 for methods that no rule matches: an allow list of the matched ones whose refusal is
 /// turned into 404 before authentication, which also covers methods outside of OpenAPI. Where the attached definition
 /// brings an allow list of its own, entries of the route would widen it: there the other methods of OpenAPI get a fixed
 /// answer instead.

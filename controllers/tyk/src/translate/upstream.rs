@@ -12,7 +12,7 @@ use crate::verdict::{
     ranked::{Leaf, PathShare, Transport},
 };
 
-/// Upstream URL for an unresolved backend (source: Backends). The name does not exist, so Tyk answers 500.
+/// Upstream URL for an unresolved backend. The name does not exist, so Tyk answers 500.
 pub const UNRESOLVED: &str = "http://unresolved.backend.invalid";
 
 /// The most entries in a list of targets that take turns.

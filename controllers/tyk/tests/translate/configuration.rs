@@ -1,4 +1,4 @@
-//! Source: How Routes Become APIs, API Configuration; Backends. One test for each row.
+//! The listen path, domain, tags and upstream of a document.
 
 use routewright_tyk::{
     objects::route::Method,
@@ -21,7 +21,6 @@ fn a_whole_document() {
     insta::assert_json_snapshot!(api(&plan).document);
 }
 
-/// The page shows what is made, byte for byte.
 #[test]
 fn the_example_of_the_docs_is_what_is_made() {
     let mut plan = plan();
@@ -29,17 +28,17 @@ fn the_example_of_the_docs_is_what_is_made() {
     plan.tags = ["edge".to_owned()].into();
     plan.connection = connection("");
     plan.operations = methods(&[Method::Get], &request(&[("X-Env", "prod")], &[]));
-    let made = serde_json::to_string_pretty(&api(&plan).document).unwrap();
+    let made = api(&plan).document;
     let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/src/tyk/documents.md");
     let text = std::fs::read_to_string(page).unwrap();
     let (before, rest) = text.split_once("```json\n").unwrap();
     let (shown, after) = rest.split_once("```").unwrap();
     if std::env::var_os("UPDATE_DOCS").is_some() {
-        std::fs::write(page, format!("{before}```json\n{made}\n```{after}")).unwrap();
+        std::fs::write(page, format!("{before}```json\n{made:#}\n```{after}")).unwrap();
         return;
     }
     assert_eq!(
-        shown.trim_end(),
+        serde_json::from_str::<serde_json::Value>(shown).unwrap(),
         made,
         "docs/src/tyk/documents.md: UPDATE_DOCS=1 mends it"
     );

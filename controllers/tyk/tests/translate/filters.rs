@@ -1,4 +1,4 @@
-//! Source: Filters. One test for each row that is supported, and one for each combination of filters on one path.
+//! One test for each supported filter, and one for each combination of filters on one path.
 
 use routewright_tyk::{
     objects::route::Method,

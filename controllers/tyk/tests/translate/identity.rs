@@ -1,4 +1,4 @@
-//! Source: How Routes Become APIs, API Identity.
+//! The id of an API, and what it depends on.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! Source: API Identity, one operation for each method; 404 for the rest. Covers both ways to configure this in Tyk.
+//! One operation for each method; 404 for the rest. Covers both ways to configure this in Tyk.
 
 use routewright_tyk::objects::route::Method;
 use serde_json::{Value, json};

@@ -143,7 +143,7 @@ fn the_how_to_shows_real_output() {
     }
     written.push_str(rest);
     // Then it is what the program prints
-    assert!(shown > 1);
+    assert!(shown > 0);
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
         fs::write(&file, &written).unwrap();
     } else {

@@ -1,7 +1,20 @@
 //! The transparency test: a request comes through Tyk unchanged, or the route's status says that it does not.
 //!
 //! The test is a black box. It takes documents and statuses from `routewright translate`, and its two oracles know only
-//! Gateway API and Tyk. docs/src/testing.md describes the outcomes and the variables.
+//! Gateway API and Tyk:
+//!
+//! * The backend gets what the client sent, apart from the route's filters. A proxy may also change the framing, append the
+//!   client to `X-Forwarded-For`, set `X-Forwarded-Proto`, and add a missing `User-Agent` or `Accept-Encoding`. Tyk also escapes
+//!   `!'()*` in a path, as it does for a hand-written API.
+//! * An attached definition gives the same verdict as when Tyk loads it directly.
+//!
+//! A scenario is one host, named `shape/definition/neighbour`. An answer is `same` if the oracles agree, `refused` if a status
+//! refuses its rule, `declared` if `routewright.dev/Limited` names a limit of `limits` that covers it, and `skipped` if the
+//! stand-in cannot play it. Any other difference is `silent`, and fails the test.
+//!
+//! `ROUTEWRIGHT_BINARY` selects another operator, and `TRANSPARENCY_EXAMPLES` the number of examples for each silent difference.
+//! `protected` makes 120 seeded slips of each kind in the manual's documents, or `TRANSPARENCY_SLIPS`. None may admit an
+//! anonymous client, and only a dropped key may admit a wrong credential.
 
 mod corpus;
 mod crossing;

@@ -124,6 +124,9 @@ async fn a_switch_with_a_typo_loses_no_request_and_ends_with_its_correction() {
             .unwrap(),
         ""
     );
+    // The site needs no operator.
+    let counts = count_during(traefik, || platform.stop_operator());
+    assert_eq!(Vec::from_iter(counts.keys()), [&200]);
 }
 
 #[tokio::test]

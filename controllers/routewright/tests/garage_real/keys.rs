@@ -619,3 +619,22 @@ async fn a_kill_at_any_call_leaks_no_key_and_touches_no_other() {
         assert!(points >= 2 * calls, "{act:?}: {points}");
     }
 }
+
+#[tokio::test]
+#[ignore = "needs Garage 2.5"]
+async fn a_key_works_without_an_operator_and_after_the_cleanup_has_freed_its_object() {
+    let Some(stand) = Stand::new().await else { return };
+    let app = stand.start();
+    stand.create(json!({"secretTemplate": {"includeBucketName": true}}));
+    stand.until("ready", || stand.is_settled()).await;
+    let secret = stand.secret();
+    app.shutdown().await;
+    assert_eq!(curl(&secret, Some("page")).await, " 200");
+    for count in [1, 0] {
+        let freed = routewright::cli::cleanup::release_keys(&stand.server.client(), &[]).await;
+        assert_eq!((freed.unwrap(), &stand.secret()), (count, &secret));
+    }
+    stand.server.delete("GarageKey", "web", "app");
+    assert_eq!(stand.object(), None);
+    assert_eq!(curl(&secret, None).await, "page 200");
+}

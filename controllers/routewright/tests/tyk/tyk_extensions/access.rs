@@ -583,3 +583,32 @@ fn cleanup_takes_policies_and_keys_out_of_tyk_and_frees_their_objects() {
         }
     });
 }
+
+#[test]
+fn a_key_opens_its_route_without_an_operator_until_a_cleanup_deletes_the_apis() {
+    on_each_tyk(&json!({}), |site| {
+        let key = site.open_shop();
+        site.stop();
+        let address = site.runtime.block_on(crate::process::on_a_socket(&site.server));
+        let folder = crate::process::Folder::new();
+        let kubeconfig = folder.kubeconfig(&format!("http://{address}"));
+        let clean = |flags: &[&str]| {
+            let words = [&["cleanup", "--tyk", "--tyk-cluster-id=cluster-1"], flags].concat();
+            let mut command =
+                crate::process::command(env!("CARGO_BIN_EXE_routewright"), Some(&kubeconfig), &words);
+            let output = command.output().unwrap();
+            assert!(output.status.success(), "{output:?}");
+        };
+        let answers = || ["", &key].map(|one| ask(site.http, "keys.test/a", one));
+        assert_eq!(answers(), [401, 200]);
+        for flags in [&["--dry-run"][..], &["--yes", "--keep-apis"]] {
+            clean(flags);
+            assert_eq!(answers(), [401, 200], "{flags:?}");
+        }
+        // The command is safe to repeat. Tyk closes the port with its last API.
+        for _ in 0..2 {
+            clean(&["--yes"]);
+            await_text("refused", || super::holds::visit(site.http, "keys", "/a"));
+        }
+    });
+}

@@ -55,6 +55,7 @@ use crate::site_filter::FilterAdditions;
         json_path = r#".status.conditions[?(@.type=="WebsiteExposed")].reason"#
     ),
     printcolumn(name = "Host", type_ = "string", json_path = ".status.websiteExposure.hostnames[0]"),
+    printcolumn(name = "Ready Reason", type_ = "string", json_path = r#".status.conditions[?(@.type=="Ready")].reason"#),
     printcolumn(
         name = "Via",
         type_ = "string",
@@ -75,6 +76,12 @@ use crate::site_filter::FilterAdditions;
         name = "Message",
         type_ = "string",
         json_path = r#".status.conditions[?(@.type=="WebsiteExposed")].message"#,
+        priority = 1
+    ),
+    printcolumn(
+        name = "Ready Message",
+        type_ = "string",
+        json_path = r#".status.conditions[?(@.type=="Ready")].message"#,
         priority = 1
     ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
@@ -259,7 +266,7 @@ pub struct BackendReference {
     /// Name of the backend.
     #[schemars(length(min = 1, max = 253))]
     pub name: String,
-    /// Port number of the backend. Left out: an HTTPRoute uses the cluster's web port, an Ingress the port named `web`.
+    /// Port number of the backend. Left out: the cluster's web port; an Ingress prefers the port named `web`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 65535))]
     pub port: Option<i32>,

@@ -397,7 +397,15 @@ mod tests {
         assert_eq!(
             narrow,
             [
-                "Cluster", "Alias", "Phase", "Ready", "Exposed", "Reason", "Host", "Age"
+                "Cluster",
+                "Alias",
+                "Phase",
+                "Ready",
+                "Exposed",
+                "Reason",
+                "Host",
+                "Ready Reason",
+                "Age"
             ]
         );
     }

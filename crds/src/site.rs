@@ -98,6 +98,9 @@ pub struct ExposureAdditions {
     /// or 308 without a time limit, so use 302 while the hostnames may still change.
     #[schemars(extend("enum" = [301, 302, 303, 307, 308]))]
     pub redirect_status_code: Option<i32>,
+    /// Says that backendRef, with its port, is a login. Routewright then refuses a backend that leads straight to Garage.
+    /// To open the website again, write `false`: leaving the field out is refused.
+    pub private: Option<bool>,
 }
 
 /// The additions to `spec.websiteExposure.gateway`.
@@ -145,4 +148,7 @@ pub struct ExposureStatusAdditions {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-list-type" = "atomic"))]
     pub redirect_hostnames: Option<Vec<String>>,
+    /// The class of an Ingress that got an address although no IngressClass describes it; empty if it names none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proven_class: Option<String>,
 }

@@ -405,6 +405,12 @@ spec:
   resources: [garagebuckets/status]
   verbs: [patch]
 {{- end }}
+{{- if or .Values.ingress.enabled .Values.gatewayAPI.enabled .Values.garageKeys.enabled }}
+# Optional: whether the backend of a website and the endpoint of a key exist.
+- apiGroups: [""]
+  resources: [services]
+  verbs: [list, watch]
+{{- end }}
 {{- if .Values.ingress.enabled }}
 - apiGroups: [networking.k8s.io]
   resources: [ingresses]

@@ -80,7 +80,7 @@ pub fn connect_by_http(
 
 /// Registers all controllers. Without its flag, the controller of keys is absent and needs no right.
 pub fn register(mut operator: Operator, options: &Options) -> Operator {
-    let caches = Caches::new(&operator.context()).guarded(options.guards.clone());
+    let caches = Caches::new(&operator.context(), &options.cluster_domain).guarded(options.guards.clone());
     let warnings = warn_of_flawed_grants(&operator.context(), caches.grants.clone());
     operator = operator
         .presence(Origin::Crd, &[BUCKETS, CLUSTERS, GRANTS])

@@ -26,7 +26,7 @@ use routewright_garage::{
         plan::{Reach, plan},
         status,
     },
-    facts::{Bucket, Facts, FoundCluster, Grant, NotReady},
+    facts::{Bucket, Facts, FoundCluster, FoundService, Grant, NotReady},
     testing::{FakeGarage, FakeOwner},
 };
 use serde_json::{Value, from_value, json};
@@ -56,11 +56,14 @@ fn count(run: impl Fn()) -> usize {
     COUNT.get() - before
 }
 
-struct World(FoundCluster);
+struct World(FoundCluster, FoundService);
 
 impl Facts for World {
     fn cluster(&self, _: &str, _: &str) -> Result<FoundCluster, NotReady> {
         Ok(self.0.clone())
+    }
+    fn service(&self, _: &str, _: &str) -> FoundService {
+        self.1.clone()
     }
     fn grants(&self, _: &str) -> Result<Vec<Arc<Grant>>, NotReady> {
         Ok(Vec::new())
@@ -94,7 +97,11 @@ fn build_bucket(exposure: &Value, block: &Value) -> Bucket {
 
 fn count_exposure(kind: ExposureKind, exposure: &Value) -> usize {
     let cluster = json!({"metadata": {"namespace": "web", "name": "garage"}, "spec": {"storage": {}}, "status": {"phase": "Running"}});
-    let world = World(FoundCluster::Found(Arc::new(from_value(cluster).unwrap())));
+    let service = json!({"spec": {"ports": [{"name": "web", "port": 3902}]}});
+    let world = World(
+        FoundCluster::Found(Arc::new(from_value(cluster).unwrap())),
+        FoundService::Found(Arc::new(from_value(service).unwrap())),
+    );
     let bucket = build_bucket(exposure, &Value::Null);
     let Some(ChildPlan::Want(desired)) = plan(kind, &bucket, Reach::Full, &world).unwrap().children.pop()
     else {
@@ -157,7 +164,7 @@ fn a_plain_website_needs_no_more_allocations_than_in_the_last_release() {
     assert!(
         counts
             .iter()
-            .zip([264, 370, 70])
+            .zip([261, 287, 70])
             .all(|(count, limit)| *count <= limit),
         "{counts:?}"
     );

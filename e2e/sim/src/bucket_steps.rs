@@ -18,6 +18,8 @@ use crate::{
 
 /// Sets the sequence of this file apart from that of the history.
 const STREAM: u64 = 0x6275_636b_6574_7321;
+/// The histories of these seeds also change backends and logins.
+pub const BACKEND_SEEDS: std::ops::Range<u64> = 400_000_000..500_000_000;
 const BUCKETS: [(&str, &str); 4] = [
     ("web", "blog"),
     ("web", "blog"),
@@ -29,8 +31,9 @@ const SUFFIXES: [&str; 4] = ["web.test", "evil.test", "example.com", "a.example.
 /// Returns the history unchanged, or with the steps of this file.
 pub fn extend(mut history: History) -> History {
     let random = &mut Random::seeded(history.seed ^ STREAM);
+    let has_backends = BACKEND_SEEDS.contains(&history.seed);
     let first = &mut history.installations[0].0;
-    if !(first.buckets || first.ingress || first.gateway_api) || random.chance(1, 2) {
+    if !(first.buckets || first.ingress || first.gateway_api) || (random.chance(1, 2) && !has_backends) {
         return history;
     }
     let is_guarded = random.chance(1, 2);
@@ -74,6 +77,11 @@ pub fn extend(mut history: History) -> History {
     for _ in 0..random.between(1, 5) {
         let at = steps.len() - usize::try_from(random.below(steps.len() as u64 / 2 + 1)).unwrap_or(0);
         let (action, after) = (draw_gateway(random), draw_delay(random));
+        steps.insert(at, Step { after, action });
+    }
+    for _ in 0..if has_backends { random.between(2, 8) } else { 0 } {
+        let at = steps.len() - usize::try_from(random.below(steps.len() as u64 / 2 + 1)).unwrap_or(0);
+        let (action, after) = (draw_backend(random), draw_delay(random));
         steps.insert(at, Step { after, action });
     }
     if is_guarded {
@@ -181,6 +189,23 @@ fn draw_gateway(random: &mut Random) -> Action {
         user: "user",
         target: Target::new("GarageBucket", "web", "docs"),
         patch: json!({"spec": {"websiteExposure": exposure}}),
+    }
+}
+
+/// Changes the backend of a website, or its field `private`.
+fn draw_backend(random: &mut Random) -> Action {
+    let exposures = [
+        json!({"private": true, "backendRef": {"name": "login", "port": 80}}),
+        json!({"private": true}),
+        json!({"private": false}),
+        json!({"private": null, "backendRef": {"name": "garage", "port": 3902}}),
+        json!({"backendRef": {"name": "garage", "port": null}}),
+        json!({"backendRef": {"name": "garge"}}),
+    ];
+    Action::Edit {
+        user: "user",
+        target: Target::new("GarageBucket", "web", *random.pick(&["docs", "blog"])),
+        patch: json!({"spec": {"websiteExposure": random.pick(&exposures)}}),
     }
 }
 

@@ -27,11 +27,12 @@ const TEXTS: [&str; 16] = [
 
 /// The fields and values that no history draws, by kind and place below `spec`. One more choice would change the history of
 /// every seed that edits the kind.
-const NOT_DRAWN: [(&str, &str, &str); 9] = [
+const NOT_DRAWN: [(&str, &str, &str); 10] = [
     ("GarageBucket", "/website/properties", "routingRules"),
     ("GarageBucket", "/website/properties", "fallbackDocument"),
     ("GarageBucket", "/websiteExposure/properties", "redirectHostnames"),
     ("GarageBucket", "/websiteExposure/properties", "scheme"),
+    ("GarageBucket", "/websiteExposure/properties", "private"),
     (
         "GarageBucket",
         "/websiteExposure/properties/gateway/properties",

@@ -333,6 +333,11 @@ pub(crate) fn service(namespace: &str, name: &str) -> Value {
            "spec": {"clusterIP": "10.0.0.9", "ports": [{"name": "http", "port": 80}]}})
 }
 
+fn with_web_port(mut service: Value) -> Value {
+    service["spec"]["ports"] = json!([service["spec"]["ports"][0], {"name": "s3-web", "port": 3902}]);
+    service
+}
+
 /// Returns the objects that the platform team has set up.
 pub fn platform() -> Vec<Value> {
     vec![
@@ -352,8 +357,9 @@ pub fn platform() -> Vec<Value> {
         service("tyk", "gateway"),
         service("shop", "web"),
         service("shop", "api"),
-        service("web", "garage"),
+        with_web_port(service("web", "garage")),
         service("evil", "mine"),
+        service("web", "login"),
     ]
 }
 

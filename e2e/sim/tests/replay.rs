@@ -85,6 +85,21 @@ fn histories_with_websites_and_routes_break_no_rule() {
 
 #[test]
 #[ignore = "needs minutes without optimisation"]
+fn histories_with_backends_and_logins_break_no_rule() {
+    let from = routewright_sim::bucket_steps::BACKEND_SEEDS.start.to_string();
+    let output = Command::new(env!("CARGO_BIN_EXE_sim"))
+        .args(["--seeds", "30", "--from", &from, "--shorten", "0"])
+        .output()
+        .unwrap();
+    let told = String::from_utf8(output.stdout).unwrap();
+    assert!(
+        output.status.success() && told.contains("exposure.private"),
+        "{told}"
+    );
+}
+
+#[test]
+#[ignore = "needs minutes without optimisation"]
 fn histories_with_keys_break_no_rule() {
     let from = routewright_sim::keys::FIRST_SEED.to_string();
     let output = Command::new(env!("CARGO_BIN_EXE_sim"))

@@ -177,6 +177,7 @@ async fn prepare(cluster: &'static Cluster, client: &kube::Client, ns: &str, siz
     cluster.apply(
         &json!({"apiVersion": "v1", "kind": "List", "items": [
             {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": ns}},
+            crate::scenario::stage::build_web_service(ns, "garage-gateway"),
             {
                 "apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster",
                 "metadata": {"name": "garage", "namespace": ns},

@@ -306,11 +306,15 @@ impl Stage {
         .await
     }
 
-    /// A GarageCluster of another operator that says it runs.
+    /// A GarageCluster of another operator that says it runs, with the Service that its tiers imply.
     ///
     /// # Errors
     /// When the API server refuses.
     pub async fn garage(&self, name: &str, spec: Value) -> Result<()> {
+        let service = [name, spec.get("gateway").map_or("", |_| "-gateway")].concat();
+        if spec.get("storage").is_some() && self.get("Service", &service).await?.is_none() {
+            self.apply(build_web_service(self.ns(), &service)).await?;
+        }
         self.apply(json!({
             "apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster",
             "metadata": {"name": name}, "spec": spec,
@@ -514,6 +518,14 @@ pub fn exposed(bucket: &Value) -> Option<&Value> {
     conditions
         .iter()
         .find(|c| c.get("type").is_some_and(|t| t == "WebsiteExposed"))
+}
+
+/// A Service with Garage's web port, and without Pods.
+pub fn build_web_service(namespace: &str, name: &str) -> Value {
+    json!({
+        "apiVersion": "v1", "kind": "Service", "metadata": {"namespace": namespace, "name": name},
+        "spec": {"clusterIP": "None", "ports": [{"name": "web", "port": 3902}]},
+    })
 }
 
 fn value(object: DynamicObject) -> Result<Value> {

@@ -94,10 +94,12 @@ fn each_toggle_brings_its_rights_and_nothing_else() {
     let classes = of("networking.k8s.io/ingressclasses", &["list", "watch"]);
     let mut ingress = of("networking.k8s.io/ingresses", &all);
     ingress.extend(classes);
+    ingress.extend(of("/services", &["list", "watch"]));
     assert_eq!(more("ingress.enabled=true"), ingress);
     let mut routes = of("gateway.networking.k8s.io/httproutes", &all);
     let crd = "apiextensions.k8s.io/customresourcedefinitions";
     routes.extend(["list", "watch"].map(|v| format!("{v} {crd} httproutes.gateway.networking.k8s.io")));
+    routes.extend(of("/services", &["list", "watch"]));
     assert_eq!(more("gatewayAPI.enabled=true"), routes);
     let mut buckets = BTreeSet::new();
     buckets.extend(
@@ -113,6 +115,7 @@ fn each_toggle_brings_its_rights_and_nothing_else() {
     keys.extend(of("garage.rajsingh.info/garagekeys", &["list", "watch", "patch"]));
     keys.extend(["keys", "clusters"].map(|kind| format!("patch garage.rajsingh.info/garage{kind}/status")));
     keys.extend(["list", "watch"].map(|v| format!("{v} {crd} garagekeys.garage.rajsingh.info")));
+    keys.extend(of("/services", &["list", "watch"]));
     assert_eq!(more("garageKeys.enabled=true"), keys);
     // Gateway API on Tyk: reads what the model is made of, writes status, and the metadata of classes and routes
     let gateway_api = |resource: &str| format!("gateway.networking.k8s.io/{resource}");

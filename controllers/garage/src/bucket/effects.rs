@@ -23,7 +23,7 @@ use crate::{
     connect_only::{HandleVerdict, admin_access::Access},
     facts::{
         Bucket,
-        protection::{PRIVATE_ANNOTATION, needs_mark},
+        protection::{LOGIN_ANNOTATION, PRIVATE_ANNOTATION, needs_login, needs_mark},
         reference::cluster_of,
     },
     last_access::LastAccess,
@@ -233,13 +233,15 @@ impl BucketEffects {
 }
 
 async fn mark_private(bucket: &Bucket, owner: &OwnerPatch) -> Result<(), ReconcileError> {
-    let is_private = needs_mark(bucket);
-    if is_private == bucket.annotations().contains_key(PRIVATE_ANNOTATION) {
-        return Ok(());
+    for (mark, is_needed) in [
+        (PRIVATE_ANNOTATION, needs_mark(bucket)),
+        (LOGIN_ANNOTATION, needs_login(bucket)),
+    ] {
+        if is_needed != bucket.annotations().contains_key(mark) {
+            owner.annotate(mark, is_needed.then_some("true")).await?;
+        }
     }
-    owner
-        .annotate(PRIVATE_ANNOTATION, is_private.then_some("true"))
-        .await
+    Ok(())
 }
 
 /// Writes the lost records back in one patch, because a part of them would hide the loss of the others.

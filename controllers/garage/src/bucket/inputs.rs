@@ -113,6 +113,8 @@ pub struct Known {
     pub kept: KeptSettings,
     /// The website is marked as private.
     pub is_private: bool,
+    /// The website belongs behind a login.
+    pub has_login: bool,
     /// Another GarageBucket (`namespace/name`) that owns the bucket. This object then neither adopts, changes nor deletes it.
     pub claimed_by: Option<String>,
     /// Creations for this object that were not answered.

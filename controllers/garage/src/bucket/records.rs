@@ -17,7 +17,7 @@ use crate::facts::{
     Bucket,
     alias::is_reservation,
     bucket::RECORDS,
-    protection::{PRIVATE_ANNOTATION, needs_mark},
+    protection::{LOGIN_ANNOTATION, PRIVATE_ANNOTATION, needs_login, needs_mark},
     reference::{name_wanted_alias, non_empty},
 };
 
@@ -63,6 +63,7 @@ impl Known {
     pub(super) fn recall(bucket: &Bucket) -> Self {
         let known = Self {
             is_private: needs_mark(bucket),
+            has_login: needs_login(bucket),
             ..Self::of(bucket)
         };
         known.with_lost(&list_lost(bucket))
@@ -96,6 +97,7 @@ impl Known {
             (RULES_ANNOTATION, self.rules.annotated.to_annotation()),
             (RESERVATION_ANNOTATION, reservation.cloned()),
             (PRIVATE_ANNOTATION, self.is_private.then(|| "true".to_owned())),
+            (LOGIN_ANNOTATION, self.has_login.then(|| "true".to_owned())),
         ];
         pairs
             .into_iter()

@@ -60,7 +60,7 @@ fn list_sent_hosts(kind: ExposureKind, child: &Child) -> Vec<String> {
 }
 
 /// Whether a host means the alias under some root domain. A kept child may be older than the cluster's present one.
-fn may_mean(host: &str, alias: &str) -> bool {
+pub(super) fn may_mean(host: &str, alias: &str) -> bool {
     host.strip_prefix(alias)
         .is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
 }

@@ -15,10 +15,16 @@ use super::{
     ExposureKind,
     class::{IngressClasses, KnownClass},
     condition::find_condition,
+    former_kind::is_served_now,
     lookup::ExposureFacts,
     sharing::{SharedHostname, SharedIndex},
 };
-use crate::facts::{Bucket, Facts, caches::Caches};
+use crate::facts::{
+    Bucket, CachedService, Facts,
+    caches::Caches,
+    reference::{cluster_of, namespace_of},
+    triggers::follow_services,
+};
 
 pub(super) struct ExposureCaches {
     pub garage: Caches,
@@ -102,6 +108,7 @@ pub(super) fn status_matters(old: &Bucket, new: &Bucket) -> bool {
             find_condition(bucket),
             bucket.public_url(),
             &bucket.additions().shown_redirects,
+            &bucket.additions().proven_class,
         )
     }
     read_fields(old) != read_fields(new)
@@ -122,5 +129,25 @@ pub(super) fn on_class(caches: &Caches, queue: WorkQueue<Bucket>) -> Listener<In
                 .is_some_and(|exposure| exposure.ingress.is_some())
         };
         queue.push_matching(&buckets.store(), by_ingress);
+    })
+}
+
+/// Enqueues the buckets whose backend may be a changed Service. A child that is only kept may have any backend.
+pub(super) fn on_service(caches: &Caches, queue: WorkQueue<Bucket>) -> Listener<CachedService> {
+    let buckets = caches.buckets.clone();
+    follow_services(caches, move |service| {
+        queue.push_matching(&buckets.store(), |bucket| {
+            let Some(exposure) = &bucket.spec.website_exposure else {
+                return false;
+            };
+            let is_near = [namespace_of(&bucket.metadata), cluster_of(bucket).0].contains(&service.namespace);
+            is_near
+                && (exposure
+                    .backend_ref
+                    .as_ref()
+                    .is_some_and(|backend| backend.name == service.name)
+                    || service.concerns_cluster(cluster_of(bucket))
+                    || !is_served_now(bucket))
+        });
     })
 }

@@ -40,7 +40,17 @@ impl<'a> ChildRef<'a> {
 
     /// Returns the live child, if the bucket controls it.
     pub(super) fn find_owned(&self, facts: &dyn ExposureFacts) -> Option<Arc<Child>> {
-        let child = facts.child(self.kind, self.namespace, &self.name)?;
+        self.find_of_kind(self.kind, facts)
+    }
+
+    /// Lists the live child, and that of the other kind during a switch.
+    pub(super) fn list_both_kinds(&self, facts: &dyn ExposureFacts) -> impl Iterator<Item = Arc<Child>> {
+        let both = [self.kind, self.kind.other()].map(|kind| self.find_of_kind(kind, facts));
+        both.into_iter().flatten()
+    }
+
+    fn find_of_kind(&self, kind: ExposureKind, facts: &dyn ExposureFacts) -> Option<Arc<Child>> {
+        let child = facts.child(kind, self.namespace, &self.name)?;
         (child.controller()?.uid == self.owner_uid?).then_some(child)
     }
 

@@ -20,14 +20,18 @@ use tokio::time::Instant;
 
 use super::{
     ExposureKind,
+    alias_use::may_mean,
     child::hostnames_of,
     class::{CLASS_ANNOTATION, IngressClasses},
     resolved::{GATEWAY_GROUP, Parent, Resolved, Via},
 };
-use crate::facts::{Bucket, NotReady, reference::namespace_of};
+use crate::facts::{
+    Bucket, NotReady,
+    reference::{name_wanted_alias, namespace_of},
+};
 
-/// How long a namespace keeps a hostname without a child in the cache. That covers a child on its way there, and one that
-/// another client has deleted.
+/// How long a namespace keeps a hostname without a child in the cache. That covers a child on its way there, one that
+/// another client has deleted, and a bucket that is renamed.
 const RESERVATION: Duration = Duration::from_secs(15);
 
 /// Where the requests for a hostname arrive.
@@ -76,8 +80,27 @@ impl HostClaim {
     }
 }
 
-/// Lists the claims that a live child holds.
-fn list_held(kind: ExposureKind, child: &Child) -> BTreeSet<HostClaim> {
+/// Whether the spec of a bucket asks for a hostname.
+fn asks_for(bucket: &Bucket, hostname: &str) -> bool {
+    bucket.spec.website_exposure.as_ref().is_some_and(|exposure| {
+        let listed = exposure.hostnames.as_deref().unwrap_or_default();
+        let mut named = listed.iter().chain(&bucket.additions().redirect_hostnames);
+        named.any(|one| one == hostname)
+            || (listed.is_empty() && may_mean(hostname, name_wanted_alias(bucket)))
+    })
+}
+
+/// Lists the claims of a child whose hostnames its bucket has removed from the spec.
+fn list_given_up(kind: ExposureKind, child: &Child, buckets: &Handle<Bucket>) -> BTreeSet<HostClaim> {
+    let owner = (child.controller())
+        .and_then(|owner| buckets.store().get(namespace_of(&child.metadata), &owner.name));
+    owner.map_or_else(BTreeSet::new, |bucket| {
+        list_held(kind, child, |hostname| !asks_for(&bucket, hostname))
+    })
+}
+
+/// Lists the claims that a live child holds to the hostnames that `selects` chooses.
+fn list_held(kind: ExposureKind, child: &Child, selects: impl Fn(&str) -> bool) -> BTreeSet<HostClaim> {
     let (spec, namespace) = (
         child.part("spec"),
         child.metadata.namespace.as_deref().unwrap_or_default(),
@@ -114,7 +137,10 @@ fn list_held(kind: ExposureKind, child: &Child) -> BTreeSet<HostClaim> {
         }
     };
     let mut held = BTreeSet::new();
-    for hostname in hostnames_of(kind, child) {
+    for hostname in hostnames_of(kind, child)
+        .into_iter()
+        .filter(|hostname| selects(hostname))
+    {
         held.extend(
             entrances
                 .iter()
@@ -238,6 +264,7 @@ impl ClaimTable {
         &mut self,
         old: &BTreeSet<HostClaim>,
         new: &BTreeSet<HostClaim>,
+        given_up: &BTreeSet<HostClaim>,
         now: Instant,
     ) -> BTreeSet<u64> {
         let mut concerned = BTreeSet::new();
@@ -248,11 +275,11 @@ impl ClaimTable {
             } else {
                 count.saturating_sub(1)
             };
-            if count == 0 {
-                self.reserve(claim, now);
-            } else {
+            if count > 0 {
                 self.held.insert(claim, count);
                 self.reserved.remove(&claim);
+            } else if !given_up.contains(&claim) {
+                self.reserve(claim, now);
             }
             let waiting = self.waiting.extract_if(claim.of_all(), |_| true);
             let holding = self.held.range(claim.of_all()).map(|(other, _)| *other);
@@ -290,14 +317,18 @@ impl HostClaims {
     ) -> Listener<Child> {
         let this = self.clone();
         Box::new(move |change| {
-            let list = |child: &Arc<Child>| list_held(kind, child);
-            let (old, new) = match change {
-                Change::Applied { old, new } => (old.as_ref().map(list).unwrap_or_default(), list(new)),
-                Change::Deleted { old } => (list(old), BTreeSet::new()),
+            let (before, after) = match change {
+                Change::Applied { old, new } => (old.as_ref(), Some(new)),
+                Change::Deleted { old } => (Some(old), None),
                 Change::Ready => return this.0.lock().is_ready = true,
                 Change::Stopped => return *this.0.lock() = ClaimTable::default(),
             };
-            let concerned = this.0.lock().replace(&old, &new, Instant::now());
+            let [old, new] = [before, after]
+                .map(|child| child.map_or_else(BTreeSet::new, |child| list_held(kind, child, |_| true)));
+            let given_up = before
+                .filter(|_| !old.is_subset(&new))
+                .map_or_else(BTreeSet::new, |child| list_given_up(kind, child, &buckets));
+            let concerned = this.0.lock().replace(&old, &new, &given_up, Instant::now());
             if !concerned.is_empty() {
                 queue.push_matching(&buckets.store(), |bucket| {
                     concerned.contains(&digest(namespace_of(&bucket.metadata)))

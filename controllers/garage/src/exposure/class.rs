@@ -106,6 +106,35 @@ impl ClassState {
     }
 }
 
+/// The facts by which the class of a live Ingress is judged.
+pub(super) struct ClassEvidence<'a> {
+    pub classes: &'a IngressClasses,
+    /// The addresses in the bucket's status.
+    pub shown: &'a [String],
+    /// The class that the status records as served.
+    pub proven: Option<&'a str>,
+}
+
+impl ClassEvidence<'_> {
+    /// Returns the class, empty for none, if a controller serves the Ingress without an IngressClass.
+    ///
+    /// Only an address that came while the class was missing proves that, because a controller may leave an old one behind.
+    pub(super) fn find_proof<'s>(&self, state: &'s ClassState, live: &Child) -> Option<&'s str> {
+        let class = match state {
+            ClassState::Fine | ClassState::Unchecked(_) => return None,
+            ClassState::Missing(name) => name.as_str(),
+            ClassState::NoDefault | ClassState::Unclassed(_) => "",
+        };
+        let is_known =
+            self.proven == Some(class) || (class.is_empty() && live.metadata.generation == Some(1));
+        let addresses = read_addresses(&live.rest());
+        (addresses
+            .iter()
+            .any(|address| is_known || !self.shown.contains(address)))
+        .then_some(class)
+    }
+}
+
 impl fmt::Display for ClassState {
     /// Writes the text that follows the name of the Ingress; nothing for `Fine`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

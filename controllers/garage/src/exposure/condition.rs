@@ -32,7 +32,7 @@ reconcile_kit::named_enum! {
     pub enum Reason {
         /// The object exists; for an HTTPRoute every parent serves it too.
         Exposed,
-        /// The object waits for its Gateway, or is being deleted.
+        /// The object waits for its Gateway or its backend, or is being deleted.
         NotReady,
         /// Garage has not recorded the bucket's alias yet.
         WaitingForAlias,

@@ -14,16 +14,18 @@ use super::{
     ExposureKind,
     alias_use::is_managed,
     blocked::Blocked,
-    caches::{ExposureCaches, on_class, status_matters},
+    caches::{ExposureCaches, on_class, on_service, status_matters},
     child::ChildRef,
     claims::{ClaimAnswer, HostClaims},
     condition::CONTRACT,
     filters::check_adoption,
-    former_class::await_class,
+    former_ingress::keep_served_ingress,
     former_kind::{mention_former, on_former_gone, on_replacement},
     ingress::read_addresses,
     lookup::ExposureFacts,
     metrics::count_exposures,
+    outage::judge_live_children,
+    ownerless::OwnerlessChildren,
     pace::AddressPace,
     plan::{ExposurePlan, Reach, plan, plan_blocked},
     probe::await_probe,
@@ -76,6 +78,7 @@ pub struct ExposureController<E> {
     pace: AddressPace,
     /// `None` if no cache of children feeds them.
     claims: Option<HostClaims>,
+    ownerless: OwnerlessChildren,
     exposer: PhantomData<fn() -> E>,
 }
 
@@ -93,6 +96,7 @@ impl<E: Exposer> ExposureController<E> {
             presence,
             pace,
             claims: None,
+            ownerless: OwnerlessChildren::default(),
             exposer: PhantomData,
         }
     }
@@ -171,7 +175,7 @@ impl<E: Exposer> Controller for ExposureController<E> {
             self.hold_addresses(&request.object, &mut plan);
         }
         let plan = await_probe(&request.object, plan, self.facts.as_ref());
-        await_class(&request.object, plan, self.facts.as_ref())
+        keep_served_ingress(&request.object, plan, self.facts.as_ref())
     }
 
     fn requirements(&self, bucket: &Bucket) -> Requirements {
@@ -184,7 +188,17 @@ impl<E: Exposer> Controller for ExposureController<E> {
     fn report(&self, bucket: &Bucket, end: End<'_, Self>) -> Report {
         let report = match end {
             End::Held(reason) => status::report_hold(E::KIND, bucket, reason),
-            End::Settled { plan, children, .. } => status::report(E::KIND, bucket, plan, children),
+            End::Settled { plan, children, .. } => {
+                let mut report = status::report(E::KIND, bucket, plan, children);
+                if let ExposurePlan::Blocked {
+                    blocked: away @ Blocked::ClusterUnavailable { .. },
+                    ..
+                } = plan
+                {
+                    report = judge_live_children(report, E::KIND, bucket, away, self.facts.as_ref());
+                }
+                self.ownerless.warn(report, E::KIND, bucket, children)
+            }
             End::Failed(error) => status::report_error(E::KIND, bucket, error),
         };
         let report = status::add_reconciling(report);
@@ -222,12 +236,14 @@ fn register_kind<E: Exposer>(operator: Operator, own: &Arc<ExposureCaches>, is_e
     let (operator, controller) = build_controller::<E>(operator, own, is_enabled);
     let builder = operator.controller(controller).feature(E::FEATURE, is_enabled);
     let on_class = on_class(&own.garage, builder.queue());
+    let on_service = on_service(&own.garage, builder.queue());
     let watches_classes = E::KIND == ExposureKind::Ingress && own.watches_classes;
     let builder = follow_switches(builder, own)
         .predicate(status_matters)
         .when(E::KIND == ExposureKind::HttpRoute, |c| c.adopt_if(check_adoption))
         .force_status_if(is_managed)
         .when(is_enabled, |c| c.owns_kind(E::KIND.api(), |_, _| true))
+        .when(is_enabled, |c| c.watches_cache(&own.garage.services, on_service))
         .when(watches_classes, |c| c.watches_cache(&own.classes, on_class));
     watch_facts(builder, &own.garage).status(CONTRACT)
 }
@@ -246,22 +262,22 @@ fn follow_switches<E: Exposer>(
         .listens(own.children(E::KIND.other()), on_former_gone(queue))
 }
 
-/// Returns the controller, and the operator with the listener that keeps the controller's claims.
+/// Returns the controller, and the operator with the listeners that keep the controller's memory of the children.
 fn build_controller<E: Exposer>(
     operator: Operator,
     own: &Arc<ExposureCaches>,
     is_enabled: bool,
 ) -> (Operator, ExposureController<E>) {
     let (context, claims) = (operator.context(), HostClaims::default());
-    let follow = claims.follow(
-        E::KIND,
-        own.garage.buckets.clone(),
-        context.queue::<ExposureController<E>>(),
-    );
+    let queue = context.queue::<ExposureController<E>>();
+    let follow = claims.follow(E::KIND, own.garage.buckets.clone(), queue.clone());
     let pace = AddressPace(context.per_object::<ExposureController<E>, _>());
     let controller = ExposureController {
         claims: Some(claims),
         ..ExposureController::new(own.clone(), is_enabled, Arc::new(context.presence), pace)
     };
-    (operator.listens(own.children(E::KIND), follow), controller)
+    let operator = operator
+        .listens(own.children(E::KIND), follow)
+        .listens(own.children(E::KIND), controller.ownerless.follow(queue));
+    (operator, controller)
 }

@@ -12,7 +12,7 @@ use super::blocked::{Blocked, blame_bucket};
 use crate::facts::{
     Bucket,
     guards::Guards,
-    protection::{count_extensions, is_extension, is_marked_private},
+    protection::{PRIVATE_ANNOTATION, count_extensions, is_extension, is_marked},
 };
 
 const FIELD: &str = "spec.websiteExposure.gateway.filters";
@@ -104,7 +104,7 @@ fn find_fault(filter: &SiteFilter, is_repeated: bool, guards: &Guards) -> Option
 
 /// Fails if the spec of a protected site has lost the whole field, as through a misspelling or an older CRD.
 pub(super) fn check_field_kept(bucket: &Bucket, live: Option<&Child>) -> Result<(), Blocked> {
-    let was_private = is_marked_private(bucket) || live.and_then(Child::fenced_by).is_some();
+    let was_private = is_marked(bucket, PRIVATE_ANNOTATION) || live.and_then(Child::fenced_by).is_some();
     let has_route =
         (bucket.spec.website_exposure.as_ref()).is_some_and(|exposure| exposure.gateway.is_some());
     if bucket.additions().filters.is_some() || !was_private || !has_route {
@@ -133,7 +133,7 @@ fn read_text<'a>(value: &'a Value, pointer: &str) -> &'a str {
 }
 
 /// Whether the spec has more ExtensionRefs than a live child of either kind.
-pub(super) fn lacks_protection(live: &Child, bucket: &Bucket) -> bool {
+pub(super) fn lacks_extension(live: &Child, bucket: &Bucket) -> bool {
     let wanted = count_extensions(bucket).unwrap_or_default();
     wanted > 0 && wanted > list_extensions(&live.part("spec")).len()
 }

@@ -13,10 +13,9 @@ use reconcile_kit::{
 
 use super::{
     ExposureKind,
-    alias_use::{check_alias_kept, is_astray},
     child::{ChildRef, describe_serving, hostnames_of},
     condition::{CONDITION, Reason, has_reason_now, recorded_kind},
-    filters::lacks_protection,
+    hazards::may_stay,
     lookup::ExposureFacts,
     selection::Selection,
 };
@@ -36,14 +35,12 @@ pub(super) fn find_bridge(
     facts: &dyn ExposureFacts,
 ) -> Option<Arc<Child>> {
     let is_on = bucket.spec.website.as_ref().and_then(|website| website.enabled) == Some(true);
-    if is_served_now(bucket) || !is_on || check_alias_kept(bucket).is_err() {
+    if is_served_now(bucket) || !is_on {
         return None;
     }
-    ChildRef::new(kind, bucket).find_owned(facts).filter(|live| {
-        !live.terminating()
-            && !is_astray(kind, live, bucket, facts.garage())
-            && !lacks_protection(live, bucket)
-    })
+    ChildRef::new(kind, bucket)
+        .find_owned(facts)
+        .filter(|live| !live.terminating() && may_stay(kind, live, bucket, facts.garage(), false))
 }
 
 /// Adds to a report of the new kind that the child of the `former` kind still serves.

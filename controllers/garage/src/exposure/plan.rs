@@ -6,13 +6,15 @@ use reconcile_kit::{ChildPlan, Plan, ReconcileError};
 
 use super::{
     ExposureKind,
-    alias_use::{check_alias_kept, is_astray},
+    backend::{choose_port, find_dead_end, find_web_service},
     blocked::{Blocked, ChildEffect},
     child::{ChildRef, build_desired, build_redirect, hostnames_of},
     class::IngressClasses,
     condition::{Reason, has_reason_now},
-    filters::{check_field_kept, lacks_protection, resolve_filters},
+    filters::{check_field_kept, resolve_filters},
     former_kind::find_bridge,
+    hazards::{lacks_protection, may_stay},
+    login::{check_login_kept, mark_login},
     lookup::ExposureFacts,
     redirects::add_redirects,
     resolve::{Inputs, resolve},
@@ -21,7 +23,7 @@ use super::{
     sharing::SharedHostname,
     validate::check_namespace_limit,
 };
-use crate::facts::{Bucket, Facts, NotReady, grant, reference::build_grant_reference};
+use crate::facts::{Bucket, FoundCluster, NotReady, grant, reference::build_grant_reference};
 
 /// How soon a route that gains its protection is looked at again, in case the write is refused.
 const PROTECTION_CHECK: Duration = Duration::from_secs(1);
@@ -74,6 +76,10 @@ pub enum ExposurePlan {
         resolved: Box<Resolved>,
         /// The IngressClasses, by which the live Ingress is judged. Not asked for a route.
         classes: IngressClasses,
+        /// The class without an IngressClass that the status records as served.
+        proven_class: Option<String>,
+        /// Why the backend leads nowhere, if that is certain.
+        dead_end: Option<String>,
         /// Hostnames of it that another bucket exposes too.
         shared: Vec<SharedHostname>,
         /// Load-balancer addresses to show in place of the live ones, which changed too recently.
@@ -92,7 +98,7 @@ pub fn plan(
     let is_reporter = selection.reporter() == kind;
     let child = ChildRef::new(kind, bucket);
     match selection.wanted {
-        Ok(wanted) if is_reporter => match look_up_and_resolve(bucket, &wanted, facts.garage())? {
+        Ok(wanted) if is_reporter => match look_up_and_resolve(bucket, &wanted, &child, facts)? {
             Ok(resolved) => {
                 child.check_visible(facts)?;
                 plan_resolved(bucket, child, resolved, facts)
@@ -116,9 +122,10 @@ pub fn plan(
 fn look_up_and_resolve(
     bucket: &Bucket,
     wanted: &WantedExposure<'_>,
-    facts: &dyn Facts,
+    child: &ChildRef<'_>,
+    exposure: &dyn ExposureFacts,
 ) -> Result<Result<Resolved, Blocked>, NotReady> {
-    let reference = build_grant_reference(bucket);
+    let (facts, reference) = (exposure.garage(), build_grant_reference(bucket));
     let namespace = reference.to_namespace;
     let cluster = facts.cluster(namespace, reference.to_name)?;
     let (grants, unseen_grants) = match namespace == reference.from_namespace {
@@ -130,21 +137,35 @@ fn look_up_and_resolve(
         true => facts.namespace_labels(reference.from_namespace)?,
         false => None,
     };
+    let found = match &cluster {
+        FoundCluster::Found(found) => Some(found.as_ref()),
+        _ => None,
+    };
     let inputs = Inputs {
         bucket,
-        cluster,
+        cluster: cluster.clone(),
         grants: grants.collect(),
         unseen_grants,
         namespace_labels: labels.as_ref(),
         guards: facts.guards(),
+        web_service: (found.filter(|_| wanted.backend.is_none()))
+            .and_then(|cluster| find_web_service(bucket, cluster, exposure)),
     };
-    let mut resolved = match resolve(wanted, &inputs) {
-        Ok(resolved) => resolved,
-        blocked => return Ok(blocked),
+    let mut resolved = match (
+        resolve(wanted, &inputs),
+        check_login_kept(bucket, wanted, child, exposure),
+    ) {
+        (Ok(resolved), Ok(())) => resolved,
+        // Another remedy could advise a backend that opens the website.
+        (Ok(_) | Err(Blocked::Invalid(_)), Err(blocked)) | (Err(blocked), _) => return Ok(Err(blocked)),
     };
+    if let Some(cluster) = found.filter(|_| wanted.backend.is_some()) {
+        resolved.backend.port = choose_port(&resolved.backend, bucket, cluster, exposure);
+    }
     let limit = facts.namespace_limit(reference.from_namespace)?;
     let checked = check_namespace_limit(bucket, wanted, &resolved.hostnames, &limit);
     Ok(checked.and_then(|()| {
+        mark_login(&mut resolved, bucket, facts)?;
         if let Via::HttpRoute(settings) = &mut resolved.via {
             settings.filters = resolve_filters(bucket, facts.guards())?;
         }
@@ -163,7 +184,7 @@ fn plan_resolved(
     if let Err(blocked) = check_field_kept(bucket, live.as_deref()) {
         return plan_blocked(bucket, child, blocked, facts);
     }
-    if !live.is_some_and(|live| lacks_protection(&live, bucket)) {
+    if !live.is_some_and(|live| lacks_protection(child.kind, &live, bucket, facts.garage())) {
         return Ok(plan_exposed(bucket, child, resolved, facts));
     }
     // The write was refused. The deletion triggers the next attempt, which then starts from a closed site.
@@ -200,6 +221,8 @@ fn plan_exposed(
             ExposureKind::Ingress => facts.ingress_classes(),
             ExposureKind::HttpRoute => IngressClasses::default(),
         },
+        proven_class: bucket.additions().proven_class.clone(),
+        dead_end: find_dead_end(&resolved.backend, bucket, facts.garage()),
         shared,
         resolved: Box::new(resolved),
         held: None,
@@ -227,13 +250,9 @@ pub(super) fn plan_blocked(
     facts: &dyn ExposureFacts,
 ) -> Result<Plan<ExposurePlan>, ReconcileError> {
     let live = child.find_owned(facts);
-    // While the cluster is away, its root domain is unknown.
-    let is_judged = !matches!(blocked, Blocked::ClusterUnavailable { .. });
+    let is_away = matches!(blocked, Blocked::ClusterUnavailable { .. });
     let effect = match &live {
-        Some(live) if lacks_protection(live, bucket) => ChildEffect::Removed,
-        Some(live) if is_judged && is_astray(child.kind, live, bucket, facts.garage()) => {
-            ChildEffect::Removed
-        }
+        Some(live) if !may_stay(child.kind, live, bucket, facts.garage(), is_away) => ChildEffect::Removed,
         _ => blocked.effect().child,
     };
     let kept = live.filter(|_| effect == ChildEffect::Kept);
@@ -248,7 +267,7 @@ pub(super) fn plan_blocked(
     Ok(match effect {
         ChildEffect::Removed => remove_all(plan, child.plan_removal(facts)?, child, facts),
         // The deletion of the route takes the whole site offline, so its redirects go too.
-        ChildEffect::Kept if kept.is_none() && is_judged => {
+        ChildEffect::Kept if kept.is_none() && !is_away => {
             child.plan_surplus(&[], facts).into_iter().fold(plan, Plan::with)
         }
         ChildEffect::Kept => child.plan_probe_removal(facts).into_iter().fold(plan, Plan::with),
@@ -272,11 +291,7 @@ fn plan_ambiguous(
     });
     let live = child.find_owned(facts).filter(|_| reach == Reach::Full);
     match live {
-        Some(live)
-            if check_alias_kept(bucket).is_err()
-                || is_astray(child.kind, &live, bucket, facts.garage())
-                || lacks_protection(&live, bucket) =>
-        {
+        Some(live) if !may_stay(child.kind, &live, bucket, facts.garage(), false) => {
             Ok(remove_all(plan, child.plan_removal(facts)?, child, facts))
         }
         _ => Ok(plan),

@@ -1,4 +1,5 @@
-//! Leaves a served route as it is after a change of its parents, backend or filters, until a probe is accepted. Pure.
+//! Leaves a served route as it is after a change of its parents, backend or filters, or of the parents of its redirect to HTTPS,
+//! until a probe is accepted. Pure.
 //!
 //! The probe is a copy of the wanted route for one path that no visitor knows. It competes with no other route, and it shows no
 //! page although policies that name the website's route do not cover it.
@@ -15,7 +16,7 @@ use super::{
     names::MAX_NAME,
     plan::ExposurePlan,
     readiness::{judge_readiness, list_accepting, read_live},
-    redirects::PROBE_SUFFIX,
+    redirects::{HTTPS_SUFFIX, PROBE_SUFFIX},
     resolved::{Parent, Resolved, Via},
 };
 use crate::facts::Bucket;
@@ -41,11 +42,33 @@ pub(super) fn await_probe(
         return plan;
     };
     let wanted = desired.body.get("spec").unwrap_or_default();
-    let asked = list_parents_to_ask(&read_live(Some(&live)), wanted, &settings.parents);
+    let route = read_live(Some(&live));
+    let spec = route.get("spec").unwrap_or_default();
+    // A change of protection waits for nothing.
+    if list_extensions(spec) != list_extensions(wanted) {
+        return plan;
+    }
+    let has_other_rule =
+        list_written(spec) != list_written(wanted) || spec.pointer(BACKENDS) != wanted.pointer(BACKENDS);
+    let mut asked = list_parents_to_ask(&route, &settings.parents, has_other_rule);
+    let child = ChildRef::new(ExposureKind::HttpRoute, bucket);
+    if let Some(redirect) = resolved
+        .redirects
+        .iter()
+        .find(|one| one.name.ends_with(HTTPS_SUFFIX))
+        && let Some(live) = child.find_beside(HTTPS_SUFFIX, facts)
+        && !is_written_for(bucket, &live)
+    {
+        asked.extend(list_parents_to_ask(
+            &read_live(Some(&live)),
+            &redirect.parents,
+            false,
+        ));
+    }
     if asked.is_empty() || resolved.name.len() + PROBE_SUFFIX.len() > MAX_NAME {
         return plan;
     }
-    let probe = ChildRef::new(ExposureKind::HttpRoute, bucket).find_beside(PROBE_SUFFIX, facts);
+    let probe = child.find_beside(PROBE_SUFFIX, facts);
     if judge_readiness(&read_live(probe.as_deref()), &asked).ready() {
         return remove_probe_last(plan);
     }
@@ -63,16 +86,11 @@ fn is_written_for(bucket: &Bucket, live: &Child) -> bool {
     written.and_then(|text| text.parse().ok()) == bucket.metadata.generation
 }
 
-/// Lists the wanted parents whose refusal would take the live route from its visitors. A change of protection waits for none.
-fn list_parents_to_ask(live: &Value, wanted: &Value, parents: &[Parent]) -> Vec<Parent> {
-    let (held, spec) = (Parent::list(live), live.get("spec").unwrap_or_default());
-    if list_extensions(spec) != list_extensions(wanted) {
-        return Vec::new();
-    }
+/// Lists the wanted parents whose refusal would take the live route from its visitors.
+fn list_parents_to_ask(live: &Value, parents: &[Parent], has_other_rule: bool) -> Vec<Parent> {
+    let held = Parent::list(live);
     let serving = Vec::from_iter(list_accepting(live, &held));
     let leaves_one = serving.iter().any(|parent| !parents.contains(parent));
-    let has_other_rule =
-        list_written(spec) != list_written(wanted) || spec.pointer(BACKENDS) != wanted.pointer(BACKENDS);
     let asked = parents.iter().filter(|parent| {
         if serving.contains(parent) {
             has_other_rule
@@ -94,8 +112,12 @@ fn plan_probe(
     Plan::new(ExposurePlan::Probing { parents, serving }).with(probe)
 }
 
-/// The probe stays until the route, which is the first child, is written. A refused write would otherwise start a new probe.
+/// The probe stays until the wanted routes are written. A refused write would otherwise start a new probe.
 fn remove_probe_last(mut plan: Plan<ExposurePlan>) -> Plan<ExposurePlan> {
-    let others = plan.children.split_off(plan.children.len().min(1));
-    others.into_iter().fold(plan.then(), Plan::with)
+    let (wanted, removed): (Vec<_>, Vec<_>) = (std::mem::take(&mut plan.children).into_iter())
+        .partition(|child| matches!(child, ChildPlan::Want(_)));
+    let plan = wanted
+        .into_iter()
+        .fold(plan, |plan, route| plan.with(route).then());
+    removed.into_iter().fold(plan, Plan::with)
 }

@@ -38,6 +38,8 @@ pub(super) struct Inputs<'a> {
     /// Labels of the bucket's namespace, needed only if a grant selects by them. `None`: not found.
     pub namespace_labels: Option<&'a BTreeMap<String, String>>,
     pub guards: &'a Guards,
+    /// The Service with the web port of a connect-only cluster, if one is needed and known.
+    pub web_service: Option<&'a str>,
 }
 
 /// Decides what exposes the website of a bucket.
@@ -70,7 +72,7 @@ pub(super) fn resolve(wanted: &WantedExposure<'_>, inputs: &Inputs<'_>) -> Resul
     if wanted.hostnames.is_empty() {
         check_default_hostname(bucket, &hostnames, inputs.guards)?;
     }
-    let backend = resolve_backend(wanted, bucket, cluster)?;
+    let backend = resolve_backend(wanted, bucket, cluster, inputs.web_service)?;
     let via = match wanted.via {
         WantedVia::Ingress(ingress) => {
             if let Some((index, host)) = hostnames.first_to_rewrite() {
@@ -168,12 +170,13 @@ fn resolve_backend(
     wanted: &WantedExposure<'_>,
     bucket: &GarageBucket,
     cluster: &GarageCluster,
+    web_service: Option<&str>,
 ) -> Result<Backend, Blocked> {
     let own_namespace = namespace_of(&bucket.metadata);
     let elsewhere = |namespace: &str| (namespace != own_namespace).then(|| namespace.to_owned());
     let default_port = || match wanted.via {
-        WantedVia::Ingress(_) => Ok(BackendPort::Name(WEB_PORT_NAME)),
-        WantedVia::Gateway(_) => cluster::web_port(cluster.spec.web_api.as_ref())
+        WantedVia::Ingress(_) if web_service.is_none() => Ok(BackendPort::Name(WEB_PORT_NAME)),
+        _ => cluster::web_port(cluster.spec.web_api.as_ref())
             .map(BackendPort::Number)
             .map_err(|problem: PortProblem| {
                 blame_cluster(cluster, problem.field(), problem.hint().to_owned())
@@ -192,9 +195,10 @@ fn resolve_backend(
         });
     }
     let (namespace, name) = cluster_of(bucket);
-    let service = Shape::of(&cluster.spec).web_service(name).ok_or_else(|| {
+    let own = Shape::of(&cluster.spec).web_service(name);
+    let service = own.or(web_service.map(str::to_owned)).ok_or_else(|| {
         let reason = format!(
-            "is not set, and GarageCluster {namespace}/{name} runs elsewhere and has no Service: name the backend"
+            "is not set, and GarageCluster {namespace}/{name} implies no Service for this website: name the backend"
         );
         blame_bucket(bucket, "spec.websiteExposure.backendRef", reason)
     })?;

@@ -104,6 +104,7 @@ fn decide_with(bucket: &GarageBucket, cluster: FoundCluster, grants: &[&Grant]) 
         unseen_grants: None,
         namespace_labels: None,
         guards: &UNLIMITED,
+        web_service: None,
     })
 }
 
@@ -650,6 +651,7 @@ fn a_grant_by_label_needs_the_labels_of_the_namespace() {
         unseen_grants: None,
         namespace_labels: Some(&labels),
         guards: &UNLIMITED,
+        web_service: None,
     };
     assert!(resolve(&inputs).is_ok());
     inputs.namespace_labels = None;
@@ -934,6 +936,7 @@ fn where_nothing_of_a_namespace_is_seen_no_grant_is_asked_for() {
         }),
         namespace_labels: None,
         guards: &UNLIMITED,
+        web_service: None,
     };
     let denied = resolve(&inputs).unwrap_err().to_string();
     assert!(
@@ -1025,7 +1028,7 @@ fn a_handle_needs_a_backend_and_for_most_hostnames_a_root_domain() {
     let (field, message) = refusal(decide(&bucket(gateway()), &rooted));
     assert_eq!(field, "spec.websiteExposure.backendRef");
     assert!(
-        message.contains("GarageCluster sites/garage runs elsewhere and has no Service"),
+        message.contains("GarageCluster sites/garage implies no Service"),
         "{message}"
     );
 
@@ -1278,6 +1281,7 @@ fn limited(bucket: &GarageBucket, guards: &Guards) -> Result<Resolved, Blocked> 
         unseen_grants: None,
         namespace_labels: None,
         guards,
+        web_service: None,
     })
 }
 

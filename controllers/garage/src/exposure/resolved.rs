@@ -29,7 +29,7 @@ pub struct Resolved {
 }
 
 /// An HTTPRoute that redirects every request, and keeps its path and query.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Redirect {
     pub name: String,
     pub hostnames: Vec<String>,
@@ -198,4 +198,13 @@ pub enum BackendPort {
     /// By name. Only for an Ingress.
     Name(&'static str),
     Number(u16),
+}
+
+impl fmt::Display for BackendPort {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Name(name) => write!(f, "named {name}"),
+            Self::Number(number) => write!(f, "{number}"),
+        }
+    }
 }

@@ -15,7 +15,7 @@ use super::{
     ExposureKind,
     blocked::{Blocked, ConditionEffect, StatusEffect},
     child::{ChildRef, describe_serving, hostnames_of},
-    class::{ClassState, IngressClasses},
+    class::{ClassEvidence, ClassState},
     condition::{CONDITION, FIELD, LONG_RETRY, Reason, SHORT_RETRY, find_condition, recorded_kind},
     ingress::read_addresses,
     names::child_name,
@@ -25,7 +25,7 @@ use super::{
     selection::Selection,
     sharing::SharedHostname,
 };
-use crate::facts::bucket::add_addresses;
+use crate::facts::bucket::complete_exposure;
 
 const CLASS_MISSING: &str = "IngressClassMissing";
 
@@ -45,7 +45,7 @@ pub(super) fn add_reconciling(report: Report) -> Report {
     }
 }
 
-fn condition(reason: Reason, message: impl Into<String>) -> Condition {
+pub(super) fn condition(reason: Reason, message: impl Into<String>) -> Condition {
     Condition::new(CONDITION, reason == Reason::Exposed, reason.as_str(), message)
 }
 
@@ -53,11 +53,16 @@ fn set_status(status: WebsiteExposureStatus) -> StatusField {
     StatusField::Set(json!(status))
 }
 
-fn set_whole_status(status: WebsiteExposureStatus, resolved: &Resolved) -> StatusField {
-    StatusField::Set(add_addresses(
+fn set_whole_status(
+    status: WebsiteExposureStatus,
+    resolved: &Resolved,
+    proven_class: Option<&str>,
+) -> StatusField {
+    StatusField::Set(complete_exposure(
         json!(status),
-        Some(&resolved.url),
+        Some(resolved.url.as_str()).filter(|url| !url.is_empty()),
         resolved.redirect_hostnames(),
+        proven_class,
     ))
 }
 
@@ -96,10 +101,20 @@ pub fn report(kind: ExposureKind, bucket: &GarageBucket, plan: &ExposurePlan, ch
         ExposurePlan::Exposed {
             resolved,
             classes,
+            proven_class,
+            dead_end,
             shared,
             held,
         } => {
-            let report = report_exposed(kind, bucket, resolved, classes, held.as_deref(), children);
+            let shown = (bucket.status.as_ref())
+                .and_then(|status| status.website_exposure.as_ref()?.addresses.as_deref());
+            let evidence = ClassEvidence {
+                classes,
+                shown: shown.unwrap_or_default(),
+                proven: proven_class.as_deref(),
+            };
+            let report = report_exposed(kind, bucket, resolved, &evidence, held.as_deref(), children);
+            let report = dead_end.as_deref().into_iter().fold(report, note_dead_end);
             let report = judge_redirects(report, resolved, children);
             note_shared(report, shared, &resolved.namespace)
         }
@@ -289,7 +304,7 @@ fn report_exposed(
     kind: ExposureKind,
     bucket: &GarageBucket,
     resolved: &Resolved,
-    classes: &IngressClasses,
+    evidence: &ClassEvidence<'_>,
     held: Option<&[String]>,
     children: &Children,
 ) -> Report {
@@ -307,7 +322,7 @@ fn report_exposed(
                 .field(FIELD, set_status(type_only(kind)))
         }
         ChildState::Unchanged | ChildState::Created | ChildState::Updated | ChildState::Contested { .. } => {
-            report_applied(kind, resolved, classes, held, child)
+            report_applied(kind, resolved, evidence, held, child)
         }
         ChildState::Foreign { owner } => Report::new(Outcome::RequeueAfter(LONG_RETRY))
             .condition(describe_foreign(resolved, owner))
@@ -320,7 +335,7 @@ fn report_exposed(
                 retry: SHORT_RETRY,
             })
             .condition(describe_terminating(resolved, live))
-            .field(FIELD, set_whole_status(status, resolved))
+            .field(FIELD, set_whole_status(status, resolved, None))
         }
         ChildState::Failed(class, message) => {
             let report =
@@ -366,11 +381,26 @@ fn note_shared(mut report: Report, shared: &[SharedHostname], namespace: &str) -
     }
 }
 
+/// Withdraws `Exposed` from a child whose backend leads nowhere. No ingress controller reports that, and not every Gateway.
+fn note_dead_end(mut report: Report, dead_end: &str) -> Report {
+    match report.conditions.first_mut() {
+        Some(own) if implies_child(own.reason) => {
+            *own = condition(Reason::NotReady, format!("{}; {dead_end}", own.message));
+            report.outcome = Outcome::Waiting {
+                reason: "backend",
+                retry: SHORT_RETRY,
+            };
+            report.note(true, "BackendMissing", dead_end)
+        }
+        _ => report,
+    }
+}
+
 /// Reports an applied child by its class or its parents.
 fn report_applied(
     kind: ExposureKind,
     resolved: &Resolved,
-    classes: &IngressClasses,
+    evidence: &ClassEvidence<'_>,
     held: Option<&[String]>,
     child: &SettledChild,
 ) -> Report {
@@ -382,10 +412,15 @@ fn report_applied(
         block.hostnames = Some(resolved.hostnames.clone());
     }
     let changed = describe_changed_hosts(resolved, &block);
-    let mut report = Report::new(Outcome::Done).field(FIELD, set_whole_status(block, resolved));
+    let state = match &resolved.via {
+        Via::Ingress(settings) => ClassState::of(judged, settings.class.as_deref(), evidence.classes),
+        Via::HttpRoute(_) => ClassState::Fine,
+    };
+    let proof = live.and_then(|live| evidence.find_proof(&state, live));
+    let mut report = Report::new(Outcome::Done).field(FIELD, set_whole_status(block, resolved, proof));
     match &resolved.via {
-        Via::Ingress(settings) => {
-            let state = ClassState::of(judged, settings.class.as_deref(), classes);
+        Via::Ingress(_) => {
+            let state = if proof.is_some() { ClassState::Fine } else { state };
             let message = match &state {
                 ClassState::Fine => resolved.to_string(),
                 state => format!("{resolved}; {state}"),

@@ -7,6 +7,7 @@ use serde_json::from_value;
 use serde_json::Value;
 
 use super::*;
+use crate::exposure::class::IngressClasses;
 use crate::{
     exposure::{blocked::InvalidField, class::KnownClass, condition::CONTRACT, resolved::*},
     facts::FoundCluster,
@@ -160,6 +161,8 @@ fn blocked(kind: ExposureKind, bucket: &GarageBucket, blocked: Blocked) -> Vec<S
 
 fn standing_as(kind: ExposureKind, state: ChildState, live: Option<Value>) -> Vec<String> {
     let finding = ExposurePlan::Exposed {
+        proven_class: None,
+        dead_end: None,
         resolved: Box::new(resolved(kind)),
         classes: IngressClasses::Assumed,
         held: None,
@@ -616,6 +619,8 @@ fn an_ingress_without_a_class_to_serve_it_is_exposed_and_says_so() {
             tls_secret: None,
         });
         let finding = ExposurePlan::Exposed {
+            proven_class: None,
+            dead_end: None,
             resolved: Box::new(resolved),
             classes: IngressClasses::Known(known.collect()),
             held: None,
@@ -739,6 +744,8 @@ fn a_hostname_of_an_older_bucket_is_said_for_as_long_as_the_object_stands() {
     for kind in KINDS {
         let say = |state| {
             let finding = ExposurePlan::Exposed {
+                proven_class: None,
+                dead_end: None,
                 resolved: Box::new(resolved(kind)),
                 classes: IngressClasses::Assumed,
                 held: None,
@@ -779,6 +786,8 @@ fn hostnames_that_admission_changed_are_told_and_the_live_ones_are_shown() {
             ExposureKind::HttpRoute => json!({ "hostnames": [host] }),
         };
         let finding = ExposurePlan::Exposed {
+            proven_class: None,
+            dead_end: None,
             resolved: Box::new(resolved(kind)),
             classes: IngressClasses::Assumed,
             held: None,

@@ -54,6 +54,10 @@ pub(crate) struct Additions {
     pub redirect_status_code: Option<i32>,
     /// `spec.websiteExposure.gateway.filters`, not yet validated.
     pub filters: Option<Open>,
+    /// `spec.websiteExposure.private`
+    pub private: Option<bool>,
+    /// `status.websiteExposure.provenClass`
+    pub proven_class: Option<String>,
     /// `status.records`
     pub shown_records: BTreeMap<String, String>,
     /// `status.websiteExposure.redirectHostnames`
@@ -99,6 +103,8 @@ impl Bucket {
             https_redirect: gateway.https_redirect,
             redirect_status_code: exposure.redirect_status_code,
             filters: carry("/spec/websiteExposure/gateway/filters"),
+            private: exposure.private,
+            proven_class: shown.proven_class,
             shown_records: status.records.unwrap_or_default(),
             shown_redirects: shown.redirect_hostnames.unwrap_or_default(),
             ignored: spec.and_then(describe_ignored),
@@ -205,16 +211,29 @@ impl Object for Bucket {
         }
         let value = self.typed.status_field(field)?;
         Some(match field {
-            "websiteExposure" => add_addresses(value, self.public_url(), &self.additions().shown_redirects),
+            "websiteExposure" => {
+                let Additions {
+                    shown_redirects,
+                    proven_class,
+                    ..
+                } = self.additions();
+                complete_exposure(value, self.public_url(), shown_redirects, proven_class.as_deref())
+            }
             _ => value,
         })
     }
 }
 
 /// Completes a `status.websiteExposure` with the fields that its type lacks.
-pub(crate) fn add_addresses(mut block: Value, url: Option<&str>, redirects: &[String]) -> Value {
+pub(crate) fn complete_exposure(
+    mut block: Value,
+    url: Option<&str>,
+    redirects: &[String],
+    proven_class: Option<&str>,
+) -> Value {
     if let Some(fields) = block.as_object_mut() {
         fields.extend(url.map(|url| ("url".to_owned(), url.into())));
+        fields.extend(proven_class.map(|class| ("provenClass".to_owned(), class.into())));
         if !redirects.is_empty() {
             fields.insert("redirectHostnames".to_owned(), redirects.into());
         }

@@ -21,7 +21,8 @@ use super::{
     hostname_labels::NamespaceLimit,
     key::CachedKey,
     lookup::{Facts, FoundCluster, NotReady, Unseen},
-    remainder::Remainders,
+    remainder::{EVERY_NAME, Remainders},
+    service::{CachedService, FoundService},
 };
 
 /// `GarageBucket.garage.rajsingh.info/v1beta1`
@@ -49,6 +50,9 @@ pub struct Caches {
     pub namespaces: Handle<PartialObjectMeta<Namespace>>,
     pub(crate) cluster_remainders: Remainders<GarageCluster>,
     pub(crate) key_remainders: Remainders<CachedKey>,
+    /// Runs only for exposure and keys. The controllers for Tyk have a watch of their own.
+    pub(crate) services: Handle<CachedService>,
+    cluster_domain: Arc<str>,
     guards: Arc<Guards>,
     presence: Arc<dyn PresenceSnapshot>,
     /// The CRD of GarageCluster; kept up to date by the presence of that kind.
@@ -57,7 +61,7 @@ pub struct Caches {
 
 impl Caches {
     /// Takes the caches from the operator.
-    pub fn new(context: &Context) -> Self {
+    pub fn new(context: &Context, cluster_domain: &str) -> Self {
         let cluster_crd = Selector::fields(format!("metadata.name={CLUSTER_CRD}"));
         Self {
             buckets: context.cache(),
@@ -66,6 +70,8 @@ impl Caches {
             namespaces: context.hub.metadata(&Scope::All, &Selector::default()),
             cluster_remainders: Remainders::new(context),
             key_remainders: Remainders::new(context),
+            services: context.hub.typed(context.scope(), &Selector::fields(EVERY_NAME)),
+            cluster_domain: cluster_domain.into(),
             guards: Arc::default(),
             presence: Arc::new(context.presence.clone()),
             cluster_crd: context.hub.metadata(&Scope::All, &cluster_crd),
@@ -166,6 +172,23 @@ impl Facts for Caches {
                 Ok(None)
             }
         }
+    }
+
+    fn service(&self, namespace: &str, name: &str) -> FoundService {
+        if !self.services.is_ready() {
+            return FoundService::Unseen;
+        }
+        match self.services.find(namespace, name) {
+            Found::Present(service) => FoundService::Found(service),
+            Found::Absent => FoundService::Missing,
+            Found::Unknown | Found::NotWatched | Found::NotPermitted(_) | Found::NotDecodable { .. } => {
+                FoundService::Unseen
+            }
+        }
+    }
+
+    fn cluster_domain(&self) -> &str {
+        &self.cluster_domain
     }
 
     fn guards(&self) -> &Guards {

@@ -11,6 +11,7 @@ use super::{
     cluster::{Unavailable, check_available, phase},
     guards::{Guards, UNLIMITED},
     hostname_labels::NamespaceLimit,
+    service::FoundService,
 };
 
 /// Looks up the objects around a bucket. The operator answers from caches; tests and `translate` use plain values.
@@ -38,6 +39,14 @@ pub trait Facts: Send + Sync + 'static {
     }
     /// Labels of a namespace; `None` if it is not there or may not be read.
     fn namespace_labels(&self, namespace: &str) -> Result<Option<BTreeMap<String, String>>, NotReady>;
+    /// Looks up a Service. No decision needs the right to read one.
+    fn service(&self, _namespace: &str, _name: &str) -> FoundService {
+        FoundService::Unseen
+    }
+    /// The DNS domain of Services.
+    fn cluster_domain(&self) -> &str {
+        "cluster.local"
+    }
     /// The limits that the installation sets for tenants.
     fn guards(&self) -> &Guards {
         &UNLIMITED

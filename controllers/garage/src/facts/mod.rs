@@ -21,9 +21,11 @@ pub(crate) mod protection;
 pub mod reference;
 pub(crate) mod remainder;
 pub(crate) mod restore;
+pub(crate) mod service;
 pub(crate) mod triggers;
 mod unknown_fields;
 
 pub use bucket::Bucket;
 pub use grant_object::Grant;
 pub use lookup::{Facts, FoundCluster, NotReady, Unseen};
+pub use service::{CachedService, FoundService};

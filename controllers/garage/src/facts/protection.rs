@@ -7,6 +7,8 @@ use super::Bucket;
 
 /// Marks a bucket whose spec had an ExtensionRef. It outlasts the route, and an older CRD that drops the filters.
 pub(crate) const PRIVATE_ANNOTATION: &str = "routewright.dev/private-website";
+/// Marks a bucket whose spec had `websiteExposure.private: true`, in the same way.
+pub(crate) const LOGIN_ANNOTATION: &str = "routewright.dev/login-website";
 
 /// An invalid entry counts too.
 pub(crate) fn is_extension(filter: &Value) -> bool {
@@ -27,14 +29,22 @@ pub(crate) fn count_extensions(bucket: &Bucket) -> Option<usize> {
 }
 
 /// The copy in the status counts too, because exposure may see a replaced object before the annotation is back.
-pub(crate) fn is_marked_private(bucket: &Bucket) -> bool {
-    bucket.annotations().contains_key(PRIVATE_ANNOTATION)
-        || bucket.additions().shown_records.contains_key(PRIVATE_ANNOTATION)
+pub(crate) fn is_marked(bucket: &Bucket, mark: &str) -> bool {
+    bucket.annotations().contains_key(mark) || bucket.additions().shown_records.contains_key(mark)
+}
+
+/// Whether the website belongs behind a login. Only `private: false`, or the end of the exposure, ends that.
+pub(crate) fn needs_login(bucket: &Bucket) -> bool {
+    let private = bucket.additions().private;
+    private.unwrap_or_else(|| bucket.spec.website_exposure.is_some() && is_marked(bucket, LOGIN_ANNOTATION))
 }
 
 /// Whether the bucket should have [`PRIVATE_ANNOTATION`]. Only a list of filters, or the end of the route, removes it.
 pub(crate) fn needs_mark(bucket: &Bucket) -> bool {
     let has_route =
         (bucket.spec.website_exposure.as_ref()).is_some_and(|exposure| exposure.gateway.is_some());
-    count_extensions(bucket).map_or_else(|| has_route && is_marked_private(bucket), |count| count > 0)
+    count_extensions(bucket).map_or_else(
+        || has_route && is_marked(bucket, PRIVATE_ANNOTATION),
+        |count| count > 0,
+    )
 }

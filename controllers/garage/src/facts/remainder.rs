@@ -25,7 +25,7 @@ use super::{
 /// The reason of the Warning event.
 pub(crate) const UNKNOWN_FIELD: &str = "UnknownField";
 /// Selects every object, since no name is `-`. It tells the second watch from the first in metrics and logs.
-const EVERY_NAME: &str = "metadata.name!=-";
+pub(super) const EVERY_NAME: &str = "metadata.name!=-";
 
 /// A kind whose spec is open.
 pub(crate) trait OpenKind: Cached + Resource<DynamicType = ()> {

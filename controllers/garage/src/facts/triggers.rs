@@ -1,8 +1,14 @@
-//! Maps a change of a cluster, grant or namespace to the buckets that it affects. No decision lives here.
+//! Maps a change of a cluster, grant, namespace or Service to the buckets that it affects. No decision lives here.
+
+use std::sync::Arc;
 
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{Resource as _, ResourceExt, core::PartialObjectMeta};
-use reconcile_kit::{Controller, cache::Change, operator::ControllerBuilder};
+use reconcile_kit::{
+    Controller,
+    cache::{Change, Listener},
+    operator::ControllerBuilder,
+};
 use routewright_crds::{GarageBucket, GarageCluster};
 
 use super::{
@@ -10,6 +16,7 @@ use super::{
     caches::Caches,
     reference::{cluster_of, name_of, namespace_of},
     remainder::Remainder,
+    service::{CachedService, is_service_of},
 };
 
 /// Lets a controller of buckets follow their clusters, the grants, and the labels of namespaces.
@@ -51,6 +58,40 @@ pub(crate) fn watch_scheme<C: Controller<Object = Bucket>>(
         |cluster, bucket| cluster_of(bucket) == (namespace_of(cluster.meta()), name_of(cluster.meta())),
     );
     builder.watches_cache(&caches.cluster_remainders.0, on_scheme)
+}
+
+/// A Service that has appeared, gone or changed its shape.
+pub(crate) struct ServiceChange<'a> {
+    pub namespace: &'a str,
+    pub name: &'a str,
+    /// The clusters that name or imply the Service.
+    pub clusters: Vec<Arc<GarageCluster>>,
+}
+
+impl ServiceChange<'_> {
+    pub(crate) fn concerns_cluster(&self, cluster: (&str, &str)) -> bool {
+        (self.clusters.iter()).any(|one| cluster == (namespace_of(&one.metadata), name_of(&one.metadata)))
+    }
+}
+
+pub(crate) fn follow_services(
+    caches: &Caches,
+    notify: impl Fn(&ServiceChange<'_>) + Send + Sync + 'static,
+) -> Listener<CachedService> {
+    let (clusters, domain) = (caches.clusters.clone(), caches.cluster_domain().to_owned());
+    Box::new(move |change| {
+        if let Some(service) = change.find_changed(|old, new| old.shape == new.shape) {
+            let (namespace, name) = (namespace_of(service.meta()), name_of(service.meta()));
+            let clusters = clusters
+                .store()
+                .filter(|cluster| is_service_of(cluster, namespace, name, &domain));
+            notify(&ServiceChange {
+                namespace,
+                name,
+                clusters,
+            });
+        }
+    })
 }
 
 /// Returns the namespace whose labels changed, or `Some(None)` if those of any namespace may have changed.

@@ -11,9 +11,10 @@ use routewright_crds::GarageKey;
 use super::{
     absences::Absences,
     buckets::BucketJudge,
+    endpoint::find_dead_endpoint,
     inputs::Goal,
     plan::{KeyPlan, plan_key},
-    report::{DOUBT_RETRY, KeyState, report_error, report_key, report_missing_website},
+    report::{DOUBT_RETRY, KeyState, report_error, report_flaw, report_key},
     secret::{SECRETS, SecretLayout},
 };
 use crate::{
@@ -136,11 +137,12 @@ impl Controller for KeyController {
                     report.outcome = report.outcome.no_later_than(Some(DOUBT_RETRY));
                 }
                 match plan {
-                    KeyPlan::Work(work) => work
-                        .website_problem
-                        .as_deref()
-                        .into_iter()
-                        .fold(report, report_missing_website),
+                    KeyPlan::Work(work) => {
+                        let report =
+                            report_flaw(report, "WebsiteUrlMissing", work.website_problem.as_deref());
+                        let dead_endpoint = find_dead_endpoint(key, &work.s3.endpoint, &self.caches);
+                        report_flaw(report, "S3EndpointMissing", dead_endpoint.as_deref())
+                    }
                     _ => report,
                 }
             }

@@ -18,6 +18,7 @@ mod decide;
 mod doubt;
 mod drive;
 mod effects;
+mod endpoint;
 mod inputs;
 pub mod metrics;
 mod permissions;

@@ -101,8 +101,9 @@ fn report_problem(key: &GarageKey, problem: &KeyProblem) -> Report {
     }
 }
 
-/// Says in the condition and in a Warning why the Secret lacks the URL of the website.
-pub(super) fn report_missing_website(mut report: Report, message: &str) -> Report {
+/// Names a flaw of the Secret of a working key, in the condition and in a Warning.
+pub(super) fn report_flaw(mut report: Report, reason: &'static str, message: Option<&str>) -> Report {
+    let Some(message) = message else { return report };
     let Some(ready) = report
         .conditions
         .iter_mut()
@@ -111,7 +112,7 @@ pub(super) fn report_missing_website(mut report: Report, message: &str) -> Repor
         return report;
     };
     ready.message = format!("{}. {message}", ready.message);
-    report.note(true, "WebsiteUrlMissing", message)
+    report.note(true, reason, message)
 }
 
 pub(super) fn report_key(key: &GarageKey, state: &KeyState, children: &Children) -> Report {

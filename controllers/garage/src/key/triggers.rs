@@ -1,4 +1,4 @@
-//! Maps a change of a cluster, bucket, grant, namespace or Secret to the keys that it affects. No decision lives here.
+//! Maps a change of a cluster, bucket, grant, namespace, Service or Secret to the keys that it affects. No decision lives here.
 
 use k8s_openapi::api::core::v1::Secret;
 use reconcile_kit::{
@@ -18,7 +18,7 @@ use crate::{
         caches::Caches,
         key::CachedKey,
         reference::{cluster_of, cluster_of_key, find_missing_grant, name_of, namespace_of},
-        triggers::{find_relabelled, is_same_cluster},
+        triggers::{find_relabelled, follow_services, is_same_cluster},
     },
     status_edits::{has_lost_ready, is_edited_in_pause},
 };
@@ -44,6 +44,12 @@ pub(crate) fn watch_inputs(
             namespaces.any(|namespace| namespace == namespace_of(&grant.metadata))
         },
     );
+    let (queue, all) = (builder.queue(), keys.clone());
+    let on_service = follow_services(caches, move |service| {
+        if !service.clusters.is_empty() {
+            queue.push_matching(&all.store(), |key| service.concerns_cluster(cluster_of_key(key)));
+        }
+    });
     let on_request = follow_requests(builder.queue(), caches.clone(), keys.clone());
     let (queue, buckets) = (builder.queue(), caches.buckets.clone());
     let on_namespace = move |change: &_| {
@@ -71,6 +77,7 @@ pub(crate) fn watch_inputs(
         .watches_cache(&caches.buckets, on_bucket)
         .listens(&caches.buckets, on_request)
         .watches_cache(&caches.grants, on_grant)
+        .watches_cache(&caches.services, on_service)
         .listens(&caches.namespaces, Box::new(on_namespace))
 }
 

@@ -6,7 +6,7 @@
 use serde_json::Value;
 
 use super::{
-    Judgement,
+    Judgement, backends,
     children::{self, Readiness},
     hosts, rivals, rules, sites,
     snapshot::{
@@ -298,7 +298,12 @@ fn judge_removed(
     }
     if kind == Kind::HttpRoute {
         sites::judge_routes(world, bucket, None, judgement);
-        switches::judge_probe(bucket, find_probe(world, bucket), &[], judgement);
+        switches::judge_probe(
+            bucket,
+            find_beside(world, bucket, switches::PROBE),
+            &[],
+            judgement,
+        );
     }
     let child = own_child(world, bucket, kind);
     // A finalizer of another controller may hold a child that was deleted.
@@ -340,10 +345,10 @@ fn find_standing<'a>(world: &World<'a>, flags: &Flags, bucket: Object<'_>, kind:
     })
 }
 
-fn find_probe<'a>(world: &World<'a>, bucket: Object<'_>) -> Option<Object<'a>> {
-    let name = child_name(bucket) + switches::PROBE;
+fn find_beside<'a>(world: &World<'a>, bucket: Object<'_>, suffix: &str) -> Option<Object<'a>> {
+    let name = child_name(bucket) + suffix;
     let found = world.get(GATEWAY, "HTTPRoute", bucket.namespace(), &name);
-    found.filter(|probe| is_controlled(*probe, bucket) && !probe.is_deleting())
+    found.filter(|route| is_controlled(*route, bucket) && !route.is_deleting())
 }
 
 pub(super) fn is_controlled(child: Object<'_>, bucket: Object<'_>) -> bool {
@@ -395,12 +400,33 @@ fn judge_claimed(world: &World<'_>, flags: &Flags, wanted: &Wanted<'_>, judgemen
         let row = Refusal::kept(Said::failed(&["no such IngressClass"]));
         return judge_refused(world, flags, bucket, wanted.kind, &[row], judgement);
     }
+    let standing = find_standing(world, flags, bucket, wanted.kind).and_then(backends::read_live);
+    if wanted.kind == Kind::Ingress
+        && backends::is_dead(world, bucket, &wanted.backend)
+        && standing.is_some_and(|live| !backends::is_dead(world, bucket, &live))
+    {
+        let row = Refusal::kept(Said::failed(&["leads nowhere"]));
+        return judge_refused(world, flags, bucket, wanted.kind, &[row], judgement);
+    }
     if wanted.kind == Kind::HttpRoute {
         let route = find_standing(world, flags, bucket, wanted.kind);
         let awaited = route.map_or_else(Vec::new, |route| {
-            switches::list_awaited(route, &children::route_spec(wanted))
+            let redirect = find_beside(world, bucket, "-https");
+            let plain = redirect.map_or_else(Vec::new, |redirect| {
+                switches::list_awaited_plain(redirect, bucket)
+            });
+            [
+                switches::list_awaited(route, &children::route_spec(wanted)),
+                plain,
+            ]
+            .concat()
         });
-        switches::judge_probe(bucket, find_probe(world, bucket), &awaited, judgement);
+        switches::judge_probe(
+            bucket,
+            find_beside(world, bucket, switches::PROBE),
+            &awaited,
+            judgement,
+        );
         if let Some(route) = route.filter(|_| !awaited.is_empty()) {
             switches::judge_mentioned(bucket, route, judgement);
             return judge_condition(
@@ -434,8 +460,10 @@ fn keeps_class(world: &World<'_>, flags: &Flags, wanted: &Wanted<'_>) -> bool {
     let named = text(wanted.settings, "/ingressClassName");
     flags.namespaces.is_none()
         && named.is_some_and(|name| world.get(NETWORKING, "IngressClass", "", name).is_none())
-        && find_standing(world, flags, wanted.bucket, wanted.kind)
-            .is_some_and(|child| has_class(world, child))
+        && find_standing(world, flags, wanted.bucket, wanted.kind).is_some_and(|child| {
+            has_class(world, child)
+                || (is_proven(wanted.bucket, child) && text(child.spec(), "/ingressClassName") != named)
+        })
 }
 
 fn has_class(world: &World<'_>, child: Object<'_>) -> bool {
@@ -443,6 +471,12 @@ fn has_class(world: &World<'_>, child: Object<'_>) -> bool {
         Some(name) => world.get(NETWORKING, "IngressClass", "", name).is_some(),
         None => child.annotation("kubernetes.io/ingress.class").is_some(),
     }
+}
+
+/// Whether an address shows that the class is served. Lenient: the past decides whether the address is newer than the class's loss.
+fn is_proven(bucket: Object<'_>, child: Object<'_>) -> bool {
+    let class = text(child.spec(), "/ingressClassName").unwrap_or_default();
+    at(bucket.status(), "/websiteExposure/provenClass") == class && !children::addresses(child).is_empty()
 }
 
 fn switched_off(world: &World<'_>, flags: &Flags, kind: Kind) -> Option<Said> {
@@ -529,6 +563,7 @@ fn resolve<'a>(
     rows.extend(bad_metadata(bucket, kind));
     rows.extend(bad_backend(bucket, kind));
     rows.extend(bad_filters(world, flags, bucket, kind));
+    rows.extend(lost_login(world, flags, bucket));
     if child_name(bucket).len() > 253 {
         rows.push(Refusal::kept(Said::failed(&["name", "253"])));
     }
@@ -548,14 +583,15 @@ fn resolve<'a>(
     let cluster = match usable_cluster(world, namespace, name) {
         Some(cluster) => cluster,
         None => {
-            rows.push(cluster_away(bucket, kind, namespace, name));
+            rows.push(cluster_away(world, flags, bucket, kind));
             return Err(NotWanted::Refused(rows));
         }
     };
     let site = Site::of(cluster)?;
     rows.extend(site.web_off());
     rows.extend(cross_namespace(bucket, kind, cluster));
-    rows.extend(no_service(bucket, &site));
+    rows.extend(no_service(world, flags, bucket, &site));
+    rows.extend(no_login(bucket, &site));
     let Some(alias) = alias else {
         return Err(NotWanted::Refused(rows));
     };
@@ -584,7 +620,7 @@ fn resolve<'a>(
             name: child_name(bucket),
             hostnames,
             rewrite,
-            backend: backend(bucket, kind, &site),
+            backend: backend(world, bucket, kind, &site),
             settings: at(bucket.spec(), kind.settings()),
         }),
         Ok(_) => Err(NotWanted::Refused(rows)),
@@ -605,6 +641,29 @@ fn bad_filters(world: &World<'_>, flags: &Flags, bucket: Object<'_>, kind: Kind)
         && at(bucket.spec(), "/websiteExposure/gateway/filters").is_null();
     let is_refused = flags.require_hostname_labels && switches::wants_protection(bucket);
     (is_lost || is_refused).then(|| Refusal::kept(Said::failed(&["gateway.filters"])))
+}
+
+/// A site behind a login has lost the field `private`, or the name or the port of the login.
+fn lost_login(world: &World<'_>, flags: &Flags, bucket: Object<'_>) -> Option<Refusal> {
+    let mut standing = Kind::ALL
+        .into_iter()
+        .filter_map(|kind| find_standing(world, flags, bucket, kind));
+    let is_lost = match at(bucket.spec(), "/websiteExposure/private").as_bool() {
+        Some(private) => private && at(bucket.spec(), "/websiteExposure/backendRef/port").is_null(),
+        None => {
+            backends::wants_login(bucket) || standing.any(|child| child.annotation(backends::LOGIN).is_some())
+        }
+    };
+    is_lost.then(|| Refusal::kept(Said::failed(&["private: false"])))
+}
+
+/// A private site names Garage's web port, or the cluster's Service.
+fn no_login(bucket: Object<'_>, site: &Site<'_>) -> Option<Refusal> {
+    let reference = at(bucket.spec(), "/websiteExposure/backendRef");
+    let is_garage = reference["port"] == site.port
+        || (reference["name"] == site.service()
+            && text(reference, "/namespace").unwrap_or(bucket.namespace()) == site.cluster.namespace());
+    (backends::wants_login(bucket) && is_garage).then(|| Refusal::kept(Said::failed(&["straight to Garage"])))
 }
 
 /// Row "website.enabled not true".
@@ -698,10 +757,18 @@ fn cross_namespace(bucket: Object<'_>, kind: Kind, cluster: Object<'_>) -> Optio
     abroad.then(|| Refusal::kept(Said::failed(&["namespace"])))
 }
 
-/// A connect-only cluster has no Service, so exposure needs backendRef.
-fn no_service(bucket: Object<'_>, site: &Site<'_>) -> Option<Refusal> {
+/// A connect-only cluster needs backendRef, unless the Service of its Admin API has the web port and no child leads elsewhere.
+fn no_service(world: &World<'_>, flags: &Flags, bucket: Object<'_>, site: &Site<'_>) -> Option<Refusal> {
     let own = !at(bucket.spec(), "/websiteExposure/backendRef").is_object();
-    (own && site.connect_only).then(|| Refusal::kept(Said::failed(&["backendRef"])))
+    let default = backend(world, bucket, Kind::HttpRoute, site);
+    let standing = Kind::ALL
+        .into_iter()
+        .filter_map(|kind| find_standing(world, flags, bucket, kind));
+    let is_usable = !backends::is_dead(world, bucket, &default)
+        && (standing.filter_map(backends::read_live)).all(|live| {
+            live.name == default.name && (live.port == default.port || live.port == Port::Name("web"))
+        });
+    (own && site.connect_only && !is_usable).then(|| Refusal::kept(Said::failed(&["backendRef"])))
 }
 
 /// The alias that status records; reservations do not count.
@@ -725,18 +792,24 @@ pub(crate) fn usable_cluster<'a>(world: &World<'a>, namespace: &str, name: &str)
     (served && running && !cluster.is_deleting()).then_some(cluster)
 }
 
-/// Row "cluster missing, not Running, deleting, not served": what stands is kept, a condition too if it says that the
-/// selected kind is exposed or not ready. Lenient: whether it said so before is not known.
-fn cluster_away(bucket: Object<'_>, kind: Kind, namespace: &str, name: &str) -> Refusal {
+/// Row "cluster missing, not Running, deleting, not served": what stands is kept. The website is exposed only while its live child
+/// serves. Lenient: whether it was exposed before is not known.
+fn cluster_away(world: &World<'_>, flags: &Flags, bucket: Object<'_>, kind: Kind) -> Refusal {
+    let (namespace, name) = cluster_of(bucket);
+    let serves = find_standing(world, flags, bucket, kind).is_some_and(|child| {
+        backends::read_live(child).is_some_and(|live| !backends::is_dead(world, bucket, &live))
+            && (kind == Kind::Ingress || children::readiness(child) != Readiness::NotReady)
+    });
     let child = format!("{} {}/{}", kind.name(), bucket.namespace(), child_name(bucket));
     let stale = |said: Said| Said { stale: true, ..said };
     let cluster = format!("{namespace}/{name}");
+    let mut said = vec![
+        Said::failed(&[&cluster]),
+        stale(Said::new("False", "NotReady", &[])),
+    ];
+    said.extend(serves.then(|| stale(Said::new("True", "Exposed", &[&child]))));
     Refusal {
-        said: vec![
-            Said::failed(&[&cluster]),
-            stale(Said::new("True", "Exposed", &[&child])),
-            stale(Said::new("False", "NotReady", &[])),
-        ],
+        said,
         fate: Fate::Kept,
     }
 }
@@ -815,6 +888,15 @@ impl<'a> Site<'a> {
         })
     }
 
+    fn service(&self) -> String {
+        if self.connect_only {
+            return backends::find_admin_service(self.cluster)
+                .unwrap_or_default()
+                .to_owned();
+        }
+        [self.cluster.name(), if self.unified { "-gateway" } else { "" }].concat()
+    }
+
     /// Row "webApi.enabled false".
     fn web_off(&self) -> Option<Refusal> {
         (!self.enabled).then(|| Refusal::removed(Said::failed(&["webApi.enabled"])))
@@ -884,19 +966,18 @@ fn web_port(spec: &Value) -> Result<i64, NotWanted> {
 }
 
 /// The cluster's own Service, or backendRef.
-fn backend(bucket: Object<'_>, kind: Kind, site: &Site<'_>) -> Backend {
+fn backend(world: &World<'_>, bucket: Object<'_>, kind: Kind, site: &Site<'_>) -> Backend {
     let reference = at(bucket.spec(), "/websiteExposure/backendRef");
     let default_port = match kind {
-        Kind::Ingress => Port::Name("web"),
-        Kind::HttpRoute => Port::Number(site.port),
+        Kind::Ingress if !site.connect_only => Port::Name("web"),
+        _ => Port::Number(site.port),
     };
     if !reference.is_object() {
-        let suffix = if site.unified { "-gateway" } else { "" };
         return Backend {
             group: String::new(),
             kind: "Service".to_owned(),
             namespace: site.cluster.namespace().to_owned(),
-            name: format!("{}{suffix}", site.cluster.name()),
+            name: site.service(),
             port: default_port,
         };
     }
@@ -906,7 +987,10 @@ fn backend(bucket: Object<'_>, kind: Kind, site: &Site<'_>) -> Backend {
         kind: field("/kind", "Service"),
         namespace: field("/namespace", bucket.namespace()),
         name: field("/name", ""),
-        port: at(reference, "/port").as_i64().map_or(default_port, Port::Number),
+        port: at(reference, "/port").as_i64().map_or_else(
+            || backends::choose_port(world, bucket, kind, site.port),
+            Port::Number,
+        ),
     }
 }
 
@@ -947,7 +1031,15 @@ fn judge_wanted(world: &World<'_>, flags: &Flags, wanted: &Wanted<'_>, judgement
             }
         }
     };
-    judge_condition(bucket, &allowed, judgement);
+    if backends::is_dead(world, bucket, &wanted.backend) {
+        judge_condition(
+            bucket,
+            &[Said::new("False", "NotReady", &["the backend Service"])],
+            judgement,
+        );
+    } else {
+        judge_condition(bucket, &allowed, judgement);
+    }
     judge_block(wanted, child, judgement);
     // With a list of namespaces the operator may not read IngressClasses.
     if kind == Kind::Ingress && flags.namespaces.is_none() {
@@ -957,7 +1049,7 @@ fn judge_wanted(world: &World<'_>, flags: &Flags, wanted: &Wanted<'_>, judgement
 
 /// The condition warns exactly if the live Ingress has no class that a controller could serve.
 fn judge_class(world: &World<'_>, bucket: Object<'_>, child: Object<'_>, judgement: &mut Judgement) {
-    let has_class = has_class(world, child);
+    let has_class = has_class(world, child) || is_proven(bucket, child);
     let message = bucket
         .condition(CONDITION)
         .and_then(|found| text(found, "/message"))

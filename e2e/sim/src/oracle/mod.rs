@@ -17,6 +17,7 @@
 //! Where an object's state forbids a judgement, the object is counted in [`Judgement::skipped`].
 
 pub mod aliases;
+mod backends;
 pub mod buckets;
 pub mod children;
 pub mod exposure;

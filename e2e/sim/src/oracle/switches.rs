@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::{
-    Judgement,
+    Judgement, backends,
     children::{self, Readiness, normal_parent},
     snapshot::{Object, at, condition, list, text},
 };
@@ -23,11 +23,13 @@ pub(super) fn wants_protection(bucket: Object<'_>) -> bool {
     has_extension(list_filters(bucket))
 }
 
-/// No child, of either kind, is open once the spec has an ExtensionRef.
+/// No child, of either kind, is open once the bucket asks for an ExtensionRef or a login.
 pub(super) fn judge_protection(bucket: Object<'_>, child: Object<'_>, judgement: &mut Judgement) {
     let is_closed = has_extension(list(child.spec(), "/rules/0/filters"));
     let holds = is_closed || !wants_protection(bucket);
     judgement.check("exposure.private", child, holds, "an ExtensionRef", child.spec());
+    let holds = backends::has_login(child) || !backends::wants_login(bucket);
+    judgement.check("exposure.private", child, holds, "a login", child.spec());
 }
 
 /// Whether the child of the former kind may still stand.
@@ -93,6 +95,16 @@ pub(super) fn list_awaited(route: Object<'_>, wanted: &Value) -> Vec<Value> {
     });
     parents.retain(|_| !differs(&["ExtensionRef"]));
     parents
+}
+
+/// The same for the redirect to HTTPS, of which only the parents count.
+pub(super) fn list_awaited_plain(redirect: Object<'_>, bucket: Object<'_>) -> Vec<Value> {
+    let parents = list(bucket.spec(), "/websiteExposure/gateway/httpsRedirect/parentRefs").iter();
+    let mut wanted = children::normal_route(redirect);
+    wanted["parentRefs"] = parents
+        .map(|parent| normal_parent(parent, bucket.namespace()))
+        .collect();
+    list_awaited(redirect, &wanted)
 }
 
 /// A probe stands exactly while parents are awaited. It has only those, and they have not all accepted it.

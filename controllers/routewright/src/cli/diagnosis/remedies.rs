@@ -80,6 +80,7 @@ const BUCKET_STEPS: &[StepRow] = &[
     ("GatewayAPIUnavailable", "", Plain, "Upgrade the Helm release with --set gatewayAPI.enabled=true, or use spec.websiteExposure.ingress."),
     ("NotReady", "keeps deleting", Plain, "Find and stop the client that deletes the Ingress or HTTPRoute."),
     ("NotReady", "is being deleted", Plain, "Repair the controller that owns the finalizer, or remove the finalizer."),
+    ("NotReady", "the backend Service", Symptom, "Create the Service, or correct spec.websiteExposure.backendRef."),
     ("NotReady", "ResolvedRefs is False", Symptom, "Check that the backend's Service and each ExtensionRef exist. A Service in another namespace needs a ReferenceGrant there."),
     ("NotReady", "", Symptom, "Make the Gateway accept the HTTPRoute: check spec.websiteExposure.gateway.parentRefs, and the parentRefs of its httpsRedirect."),
     ("ReconcileFailed", "create a GarageReferenceGrant", Plain, GRANT),

@@ -23,7 +23,8 @@ use routewright_garage::{
         status,
     },
     facts::{
-        Bucket, Facts, FoundCluster, Grant, NotReady, grant_review::list_warnings, reference::cluster_of,
+        Bucket, CachedService, Facts, FoundCluster, FoundService, Grant, NotReady,
+        grant_review::list_warnings, reference::cluster_of,
     },
 };
 use routewright_tyk::objects::Key;
@@ -131,6 +132,13 @@ impl Buckets {
         let (key, bucket) = decode_typed::<Bucket>(&value)?;
         self.buckets.insert(key.clone(), (bucket, value));
         Ok(key)
+    }
+
+    pub(super) fn add_service(&mut self, value: &Value) {
+        if let Ok((_, service)) = decode_typed::<CachedService>(value) {
+            let key = Key::new(value.text_or("metadata.namespace", "default"), service.name_any());
+            self.manifests.services.insert(key, Arc::new(service));
+        }
     }
 
     /// Plans for every bucket. `routes`: HTTPRoutes that stand already.
@@ -323,6 +331,7 @@ struct Manifests {
     classes: Vec<KnownClass>,
     namespaces: BTreeMap<String, BTreeMap<String, String>>,
     routes: BTreeMap<Key, Value>,
+    services: BTreeMap<Key, Arc<CachedService>>,
 }
 
 impl Manifests {
@@ -360,6 +369,12 @@ impl Facts for Manifests {
 
     fn grants(&self, namespace: &str) -> Result<Vec<Arc<Grant>>, NotReady> {
         Ok(self.grants.get(namespace).cloned().unwrap_or_default())
+    }
+
+    /// A Service that the input lacks may be in the cluster.
+    fn service(&self, namespace: &str, name: &str) -> FoundService {
+        let found = self.services.get(&Key::new(namespace, name)).cloned();
+        found.map_or(FoundService::Unseen, FoundService::Found)
     }
 
     fn namespace_labels(&self, namespace: &str) -> Result<Option<BTreeMap<String, String>>, NotReady> {

@@ -38,6 +38,9 @@ impl Input {
                 let (kind, key) = object.id();
                 let id = (kind, key.clone());
                 self.record_place(&format!("{kind} {key}"), place);
+                if kind == Kind::Service {
+                    self.buckets.add_service(&value);
+                }
                 self.objects.insert(id, (object, value));
             }
             Err(error) => self.errors.push(format!("{place}: {error}")),

@@ -20,7 +20,7 @@ async fn with_tyk_alone_no_request_names_a_kind_of_the_garage_half() {
         .collect();
     assert!(!calls.is_empty(), "Tyk's own kinds are looked at");
     let about_garage =
-        |text: &str| text.contains("garage") || text == "ingresses" || text == "ingressclasses";
+        |text: &str| text.contains("garage") || ["ingresses", "ingressclasses", "services"].contains(&text);
     let named: Vec<String> = calls
         .iter()
         .filter(|c| {

@@ -252,3 +252,15 @@ async fn a_pair_that_is_already_served_stays_and_both_are_warned() {
     story.settle().await;
     assert!(!story.says().contains("also exposed"), "{}", story.says());
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_hostname_that_leaves_the_spec_passes_on_at_once() {
+    for exposure in [json!({"hostnames": ["staging.test"]}), Value::Null] {
+        let mut story = begin(on_gateway("public", HOST)).await;
+        put(&story.server, in_storage(bucket(on_gateway("public", HOST))));
+        story.settle().await;
+        story.edit(json!({"spec": {"websiteExposure": exposure}}));
+        story.pass(Duration::from_secs(1)).await;
+        assert_eq!(list_serving(&story, HOST), ["storage"], "{exposure}");
+    }
+}

@@ -171,6 +171,8 @@ async fn a_missing_right_to_look_at_classes_or_to_send_events_costs_nothing_else
 async fn a_status_field_that_the_crd_does_not_know_never_costs_the_condition() {
     let server = fake_apiserver::ApiServer::new();
     server.namespace("web");
+    server.create(garage_service("web", "garage", &[("web", 3902)]));
+    server.create(json!({"apiVersion": "networking.k8s.io/v1", "kind": "IngressClass", "metadata": {"name": "public"}, "spec": {"controller": "example.org/controller"}}));
     for crd in routewright_crds::all().unwrap() {
         let mut crd = json!(crd);
         if crd["spec"]["names"]["kind"] == "GarageBucket" {

@@ -300,3 +300,48 @@ async fn a_bucket_created_anew_under_the_old_name_waits_for_the_old_child_to_go(
         bucket["metadata"]["uid"]
     );
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_child_that_is_restored_without_its_owner_is_named_when_the_site_ends() {
+    for (exposure, kind) in [(by_ingress(), "Ingress"), (by_route(), "HTTPRoute")] {
+        let mut story = Story::exposed(exposure).await;
+        story.server.edit(
+            kind,
+            "web",
+            "blog-website",
+            json!({"metadata": {"ownerReferences": null}}),
+        );
+        story.settle().await;
+        story.expose(Value::Null);
+        story.settle().await;
+        let command = format!("kubectl -n web delete {kind} blog-website");
+        let events = story.events();
+        assert!(
+            events
+                .iter()
+                .any(|one| one.starts_with("Warning LeftBehind") && one.ends_with(&command)),
+            "{events:?}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_cache_alone_notices_that_a_restored_child_is_handed_over() {
+    let mut story = Story::exposed(by_route()).await;
+    // The open watch goes on, and no watch of the single name can begin.
+    story.server.deny(OPERATOR, "list", "httproutes");
+    let uid = story.bucket()["metadata"]["uid"].take();
+    for metadata in [
+        json!({"ownerReferences": null}),
+        json!({"annotations": {"routewright.dev/adopt": uid}}),
+    ] {
+        story
+            .server
+            .edit("HTTPRoute", "web", "blog-website", json!({"metadata": metadata}));
+        story.pass(std::time::Duration::from_secs(5)).await;
+    }
+    assert_eq!(
+        story.route().unwrap()["metadata"]["ownerReferences"][0]["uid"],
+        uid
+    );
+}

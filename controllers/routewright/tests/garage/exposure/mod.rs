@@ -2,6 +2,7 @@
 //! One file per subject; the helpers are in `support`.
 
 mod alone;
+mod backends;
 mod children;
 mod classes;
 mod clusters;
@@ -13,9 +14,11 @@ mod filters;
 mod flags;
 mod foreign;
 mod grid;
+mod logins;
 mod namespaces;
 mod observed;
 mod opponents;
+mod outages;
 mod presence;
 mod redirects;
 mod routes;

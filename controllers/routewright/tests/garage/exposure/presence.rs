@@ -181,6 +181,7 @@ async fn one_object_that_does_not_fit_its_type_hurts_nobody_else() {
     // A schema without rules, as an older or a foreign CRD may have.
     let server = fake_apiserver::ApiServer::new();
     server.namespace("web").namespace("storage");
+    server.create(garage_service("web", "garage", &[("web", 3902)]));
     for crd in routewright_crds::all().unwrap() {
         let mut crd = json!(crd);
         for version in crd["spec"]["versions"].as_array_mut().unwrap() {
@@ -238,6 +239,7 @@ async fn one_object_that_does_not_fit_its_type_hurts_nobody_else() {
 async fn without_its_own_crds_it_waits_says_so_and_starts_when_they_come() {
     let server = fake_apiserver::ApiServer::new();
     server.namespace("web");
+    server.create(garage_service("web", "garage", &[("web", 3902)]));
     let mut story = Story::on(server, &both()).await;
     assert_eq!(story.settle().await, NOTHING);
     let readyz = story.readyz().await;

@@ -4,7 +4,7 @@ use routewright::app::Options;
 use routewright_garage::facts::guards::Guards;
 use serde_json::{Value, json};
 
-use super::switches::{accept, list_routes};
+use super::switches::{accept, change, list_routes};
 use crate::support::*;
 
 const HOSTS: &str = "blog-website-hosts";
@@ -15,6 +15,47 @@ fn whole_site() -> Value {
         "parentRefs": [{"name": "public", "sectionName": "https"}],
         "httpsRedirect": {"parentRefs": [{"name": "public", "sectionName": "http"}]},
     }})
+}
+
+pub(super) async fn serve_whole_site() -> Story {
+    let mut story = Story::exposed(whole_site()).await;
+    for name in ["blog-website", HOSTS, HTTPS] {
+        accept(&mut story, name).await;
+    }
+    story
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_served_redirect_to_https_moves_only_to_a_listener_that_has_accepted_a_probe() {
+    let mut story = serve_whole_site().await;
+    let before = story.server.get("HTTPRoute", "web", HTTPS);
+    for parent in [
+        json!({"name": "pubilc"}),
+        json!({"name": "public", "sectionName": "plain"}),
+    ] {
+        change(
+            &mut story,
+            json!({"gateway": {"httpsRedirect": {"parentRefs": [parent]}}}),
+        )
+        .await;
+        assert!(
+            story
+                .says()
+                .starts_with("False/NotReady: HTTPRoute web/blog-website-probe"),
+            "{}",
+            story.says()
+        );
+        assert_eq!(story.server.get("HTTPRoute", "web", HTTPS), before);
+    }
+    assert_eq!(
+        accept(&mut story, "blog-website-probe").await[..2],
+        [
+            "APPLY httproutes blog-website-https -> 200",
+            "DELETE httproutes blog-website-probe -> 200"
+        ]
+    );
+    accept(&mut story, HTTPS).await;
+    assert_eq!(story.says(), "True/Exposed: HTTPRoute web/blog-website");
 }
 
 #[tokio::test(start_paused = true)]

@@ -233,3 +233,41 @@ async fn a_served_ingress_waits_for_its_new_class() {
     story.settle().await;
     assert_eq!(story.ingress().unwrap()["spec"]["ingressClassName"], "inner");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_new_address_ends_the_switch_to_an_ingress_without_an_ingress_class() {
+    for ingress in [json!({}), json!({"ingressClassName": "traefik"})] {
+        let mut story = serve(by_route()).await;
+        story.server.delete("IngressClass", "", "public");
+        change(&mut story, json!({"gateway": null, "ingress": ingress})).await;
+        assert!(story.says().ends_with(STAYS), "{}", story.says());
+        give_address(&mut story).await;
+        assert_eq!(story.restart(&both()).await, NOTHING);
+        assert_eq!(story.route(), None);
+
+        change(&mut story, json!({"ingress": {"tlsSecretName": "tls"}})).await;
+        assert_eq!(story.says(), "True/Exposed: Ingress web/blog-website");
+        let served = story.ingress();
+        change(&mut story, json!({"ingress": {"ingressClassName": "typo"}})).await;
+        assert_eq!(story.ingress(), served);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_address_that_outlasts_its_ingress_class_proves_nothing() {
+    let mut story = Story::exposed(by_ingress()).await;
+    give_address(&mut story).await;
+    story.server.delete("IngressClass", "", "public");
+    story.restart(&both()).await;
+    assert!(
+        story.says().contains("there is no IngressClass public"),
+        "{}",
+        story.says()
+    );
+}
+
+async fn give_address(story: &mut Story) {
+    let address = json!({"loadBalancer": {"ingress": [{"ip": "192.0.2.7"}]}});
+    story.server.set_status("Ingress", "web", ROUTE, address);
+    story.settle().await;
+}

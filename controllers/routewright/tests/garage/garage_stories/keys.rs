@@ -19,6 +19,7 @@ mod access;
 mod created;
 mod departure;
 mod doubt;
+mod endpoint;
 mod restore;
 
 /// The operator with the cluster `web/garage`, the ready bucket `web/blog`, and a tenant's namespace `team`.

@@ -351,7 +351,9 @@ async fn every_annotation_with_state_survives_a_replace() {
         let old_world = World::new();
         let mut site = create_legacy(&old_world).await;
         site["spec"]["website"] = json!({"enabled": true, "fallbackDocument": "app.html"});
-        let mut old = start_with_routes(&old_world, with_route(site.clone(), true)).await;
+        let mut private = with_route(site.clone(), true);
+        private["spec"]["websiteExposure"]["private"] = json!(true);
+        let mut old = start_with_routes(&old_world, private).await;
         old_world.lacks(&[Call::RemoveBucketAlias]);
         site["spec"]["globalAlias"] = json!("manual");
         edit_spec(&mut old, json!({"globalAlias": "manual"})).await;
@@ -462,4 +464,24 @@ async fn a_bucket_that_waits_for_an_alias_gets_it_when_the_holder_is_deleted() {
     delete(&story);
     after(&mut story, 60).await;
     assert!(read(&story).starts_with("True/"), "{}", read(&story));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_site_behind_a_login_that_is_replaced_by_an_open_manifest_gets_no_open_route() {
+    let mut site = with_route(blog(), false);
+    site["spec"]["websiteExposure"]["private"] = json!(true);
+    site["spec"]["websiteExposure"]["backendRef"] = json!({"name": "login", "port": 4180});
+    let world = World::new();
+    let mut story = start_with_routes(&world, site).await;
+    story.stop().await;
+    let mut open = with_route(blog(), false);
+    replace(&mut story, &open).await;
+    assert!(story.server.delete("HTTPRoute", "web", "blog-website"));
+    story.restart(&route_flags()).await;
+    assert_eq!(story.route(), None);
+    assert!(story.says().contains("write private: false"), "{}", story.says());
+
+    open["spec"]["websiteExposure"]["private"] = json!(false);
+    replace(&mut story, &open).await;
+    assert!(story.route().is_some() && !story.bucket().to_string().contains("login-website"));
 }

@@ -12,6 +12,11 @@ fn cluster() -> Value {
     })
 }
 
+fn service() -> Value {
+    json!({"apiVersion": "v1", "kind": "Service", "metadata": {"namespace": "web", "name": "garage"},
+           "spec": {"ports": [{"name": "web", "port": 3902}]}})
+}
+
 fn said(status: &str, reason: &str, message: &str) -> Value {
     json!([{"type": "WebsiteExposed", "status": status, "reason": reason, "message": message, "observedGeneration": 2}])
 }
@@ -68,7 +73,13 @@ fn by_ingress() -> Snapshot {
     let ingress = child("Ingress", "networking.k8s.io", "ingress-exposure", spec, live);
     let class =
         json!({"apiVersion": "networking.k8s.io/v1", "kind": "IngressClass", "metadata": {"name": "public"}});
-    world(vec![class, cluster(), bucket(exposure, status), ingress])
+    world(vec![
+        class,
+        cluster(),
+        service(),
+        bucket(exposure, status),
+        ingress,
+    ])
 }
 
 fn by_route() -> Snapshot {
@@ -102,7 +113,7 @@ fn by_route() -> Snapshot {
         spec,
         live,
     );
-    world(vec![cluster(), bucket(exposure, status), route])
+    world(vec![cluster(), service(), bucket(exposure, status), route])
 }
 
 #[test]

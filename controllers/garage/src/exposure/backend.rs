@@ -1,0 +1,156 @@
+//! Compares the backend of a website with the Services: chooses its defaults, and finds out whether it leads nowhere. Pure.
+//!
+//! A Service that the operator may not read counts as right.
+
+use reconcile_kit::Child;
+use routewright_crds::{GarageBucket, GarageCluster};
+use serde_json::Value;
+
+use super::{
+    ExposureKind,
+    child::ChildRef,
+    lookup::ExposureFacts,
+    resolved::{Backend, BackendPort},
+};
+use crate::facts::{
+    Facts, FoundService,
+    cluster::{Shape, WEB_PORT_NAME, web_port},
+    reference::{cluster_of, namespace_of},
+    service::{ServiceAddress, ServiceShape},
+};
+
+/// Reads the backend of a live child.
+pub(super) fn read_backend(kind: ExposureKind, live: &Child) -> Option<Backend> {
+    let spec = live.part("spec");
+    let reference = match kind {
+        // The paths of cert-manager's solver come first.
+        ExposureKind::Ingress => {
+            let paths = spec.pointer("/rules/0/http/paths")?.as_array()?;
+            paths.last()?.pointer("/backend/service")?
+        }
+        ExposureKind::HttpRoute => spec.pointer("/rules/0/backendRefs/0")?,
+    };
+    let [group, kind, namespace, name] =
+        ["group", "kind", "namespace", "name"].map(|field| reference.get(field).and_then(Value::as_str));
+    let port = reference.get("port")?;
+    let number = port.get("number").unwrap_or(port).as_u64();
+    Some(Backend {
+        group: group.unwrap_or_default().to_owned(),
+        kind: kind.unwrap_or("Service").to_owned(),
+        namespace: namespace.map(str::to_owned),
+        name: name?.to_owned(),
+        port: match number {
+            Some(number) => BackendPort::Number(number.try_into().ok()?),
+            None => BackendPort::Name(WEB_PORT_NAME),
+        },
+    })
+}
+
+fn find_live_backend(
+    kind: ExposureKind,
+    bucket: &GarageBucket,
+    facts: &dyn ExposureFacts,
+) -> Option<Backend> {
+    read_backend(kind, ChildRef::new(kind, bucket).find_owned(facts)?.as_ref())
+}
+
+/// Looks only into the namespaces of the bucket and its cluster, so that a tenant learns nothing about the others.
+pub(super) fn find_service(backend: &Backend, bucket: &GarageBucket, facts: &dyn Facts) -> FoundService {
+    let own = namespace_of(&bucket.metadata);
+    let namespace = backend.namespace.as_deref().unwrap_or(own);
+    if backend.group.is_empty()
+        && backend.kind == "Service"
+        && [own, cluster_of(bucket).0].contains(&namespace)
+    {
+        facts.service(namespace, &backend.name)
+    } else {
+        FoundService::Unseen
+    }
+}
+
+fn has_port(service: &ServiceShape, port: BackendPort) -> bool {
+    match port {
+        BackendPort::Name(name) => service.ports.iter().any(|port| port.name == name),
+        BackendPort::Number(number) => service.find_port(number).is_some(),
+    }
+}
+
+/// Returns the Service with the web port of a connect-only cluster. It leads to the same Pods as the Service of the Admin API.
+///
+/// A live child with another backend gets no default, because that backend may be a login.
+pub(super) fn find_web_service<'a>(
+    bucket: &GarageBucket,
+    cluster: &'a GarageCluster,
+    facts: &dyn ExposureFacts,
+) -> Option<&'a str> {
+    let (garage, port) = (facts.garage(), web_port(cluster.spec.web_api.as_ref()).ok()?);
+    let admin = ServiceAddress::of_admin_api(cluster, garage.cluster_domain())?;
+    if Shape::of(&cluster.spec) != Shape::Handle || admin.namespace != namespace_of(&cluster.metadata) {
+        return None;
+    }
+    let selector = garage.service(admin.namespace, admin.name).shape()?.selector;
+    let found = admin.list_related().find(|name| {
+        garage
+            .service(admin.namespace, name)
+            .shape()
+            .is_some_and(|service| {
+                let has_same_pods =
+                    *name == admin.name || (selector.is_some() && service.selector == selector);
+                has_same_pods && service.find_port(port).is_some()
+            })
+    })?;
+    [ExposureKind::Ingress, ExposureKind::HttpRoute]
+        .into_iter()
+        .filter_map(|kind| find_live_backend(kind, bucket, facts))
+        .all(|live| {
+            let is_web = [BackendPort::Number(port), BackendPort::Name(WEB_PORT_NAME)].contains(&live.port);
+            is_web && admin.list_related().any(|name| name == live.name)
+        })
+        .then_some(found)
+}
+
+/// Chooses the port of a `backendRef`. For an Ingress, the number of the web port replaces a name that the Service lacks.
+pub(super) fn choose_port(
+    backend: &Backend,
+    bucket: &GarageBucket,
+    cluster: &GarageCluster,
+    facts: &dyn ExposureFacts,
+) -> BackendPort {
+    let number = web_port(cluster.spec.web_api.as_ref()).map(BackendPort::Number);
+    let (BackendPort::Name(_), Ok(number)) = (backend.port, number) else {
+        return backend.port;
+    };
+    let is_by_number = match find_service(backend, bucket, facts.garage()).shape() {
+        Some(service) => !has_port(service, backend.port) && has_port(service, number),
+        None => find_live_backend(ExposureKind::Ingress, bucket, facts)
+            .is_some_and(|live| live.name == backend.name && live.port == number),
+    };
+    if is_by_number { number } else { backend.port }
+}
+
+/// Explains that the Service of a backend or its port does not exist, with the remedy.
+pub(super) fn find_dead_end(backend: &Backend, bucket: &GarageBucket, facts: &dyn Facts) -> Option<String> {
+    let problem = match find_service(backend, bucket, facts) {
+        FoundService::Missing => {
+            "does not exist: create it, or name another one in spec.websiteExposure.backendRef".to_owned()
+        }
+        FoundService::Found(found)
+            if !found.shape.is_external_name && !has_port(&found.shape, backend.port) =>
+        {
+            let numbers = Vec::from_iter(found.shape.ports.iter().map(|port| port.number));
+            format!(
+                "has no port {}: name one of {numbers:?} in spec.websiteExposure.backendRef.port",
+                backend.port
+            )
+        }
+        FoundService::Found(_) | FoundService::Unseen => return None,
+    };
+    let namespace = backend
+        .namespace
+        .as_deref()
+        .unwrap_or(namespace_of(&bucket.metadata));
+    Some(format!(
+        "the backend Service {namespace}/{} {problem}",
+        backend.name
+    ))
+}

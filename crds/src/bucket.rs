@@ -11,6 +11,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::common::{ClusterReference, Open, Quantity, conditions};
+use crate::deletion::{CreationAdditions, EmptyingAdditions};
 use crate::parent::ParentReferenceSchema;
 use crate::rules::{BucketCors, BucketLifecycle, LifecycleRuleStatus};
 use crate::site::{
@@ -92,6 +93,7 @@ use crate::site_filter::FilterAdditions;
     "!has(self.websiteExposure) || (has(self.website) && has(self.website.enabled) && self.website.enabled)",
     "spec.websiteExposure needs spec.website.enabled: true",
 ))]
+#[schemars(transform = add_fields::<EmptyingAdditions>)]
 pub struct GarageBucketSpec {
     /// The GarageCluster that holds the bucket. Cannot change.
     #[x_kube(validation = (
@@ -316,7 +318,7 @@ impl Eq for GatewayExposure {}
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-preserve-unknown-fields" = true))]
-#[schemars(transform = add_fields::<StatusAdditions>)]
+#[schemars(transform = add_fields::<StatusAdditions>, transform = add_fields::<CreationAdditions>)]
 pub struct GarageBucketStatus {
     /// ID of the bucket in Garage. Exposure starts when it is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]

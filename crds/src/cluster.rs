@@ -206,6 +206,7 @@ pub struct AdminApi {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-preserve-unknown-fields" = true))]
+#[schemars(transform = crate::site::add_fields::<crate::deletion::RetentionAdditions>)]
 pub struct GarageClusterStatus {
     /// `Running` when the cluster can be used; buckets and exposure wait for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -24,6 +24,7 @@ pub mod authentication;
 pub mod bucket;
 pub mod cluster;
 pub mod common;
+mod deletion;
 pub mod generate;
 pub mod grant;
 pub mod key;

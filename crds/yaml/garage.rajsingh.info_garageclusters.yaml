@@ -295,6 +295,13 @@ spec:
                 description: "`Running` when the cluster can be used; buckets and exposure wait for it."
                 maxLength: 64
                 type: string
+              retainedSites:
+                additionalProperties:
+                  type: string
+                description: >-
+                  The websites that other namespaces have retained and may adopt again, by a
+                  digest of the bucket's ID.
+                type: object
             type: object
             x-kubernetes-preserve-unknown-fields: true
         required:

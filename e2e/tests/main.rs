@@ -27,6 +27,7 @@ mod neighbours;
 mod node;
 mod operator;
 mod prebuilt;
+mod previews;
 mod real_site;
 mod restore;
 mod samples;

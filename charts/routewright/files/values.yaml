@@ -94,6 +94,8 @@ guards:
   # Kinds that an ExtensionRef of a website may name, e.g. `AuthenticationFilter.routewright.dev`. When empty, none if
   # another guard is set, and otherwise any. The operator checks this, not the admission policy.
   allowedFilterKinds: []
+  # Let `spec.emptyOnDelete` of a GarageBucket take effect although another guard is set.
+  allowEmptyOnDelete: false
 
 admissionPolicy:
   # Refuse, by a ValidatingAdmissionPolicy, what the CRDs cannot see: Ingresses across namespaces, and what `guards`

@@ -29,6 +29,9 @@
 - {name: ALLOWED_INGRESS_ANNOTATION_PREFIXES, value: {{ join "," .Values.guards.allowedIngressAnnotationPrefixes | quote }}}
 - {name: ALLOWED_HTTPROUTE_ANNOTATION_PREFIXES, value: {{ join "," .Values.guards.allowedHTTPRouteAnnotationPrefixes | quote }}}
 - {name: ALLOWED_LABEL_PREFIXES, value: {{ join "," .Values.guards.allowedLabelPrefixes | quote }}}
+{{- if .Values.guards.allowEmptyOnDelete }}
+- {name: ALLOW_EMPTY_ON_DELETE, value: "true"}
+{{- end }}
 {{- if .Values.guards.allowedFilterKinds }}
 - {name: ALLOWED_FILTER_KINDS, value: {{ join "," .Values.guards.allowedFilterKinds | quote }}}
 {{- end }}

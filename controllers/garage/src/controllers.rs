@@ -12,11 +12,11 @@ use routewright_crds::GarageCluster;
 use tokio::sync::Notify;
 
 use crate::{
-    admin::AdminHttp,
+    admin::{AdminHttp, Endpoint, S3Api},
     admin_access::{Access, HttpAccess},
     bucket::{
-        self, BucketController, BucketEffects, KeyCheck, OldAliases, on_alias_move, on_alias_release,
-        ownership::Rivals, progress::is_generation_due,
+        self, BucketController, BucketEffects, KeyCheck, LocateS3, OldAliases, on_alias_move,
+        on_alias_release, ownership::Rivals, progress::is_generation_due,
     },
     connect_only::{self, ClusterController, HandleReason, Probe, on_target},
     exposure,
@@ -25,7 +25,7 @@ use crate::{
         caches::{BUCKETS, CLUSTERS, Caches, GRANTS, KEYS},
         gauge::count_by_reason,
         guards::Guards,
-        triggers::{watch_facts, watch_scheme},
+        triggers::{watch_facts, watch_retained, watch_scheme},
     },
     grant_warnings::warn_of_flawed_grants,
     key::{
@@ -145,10 +145,11 @@ fn register_keys(operator: Operator, caches: &Caches, options: &Options) -> Oper
 }
 
 fn register_buckets(operator: Operator, caches: &Caches, options: &Options) -> Operator {
-    let events = Arc::new(operator.context().events::<BucketController>());
+    let context = operator.context();
     let rivals = Rivals::new(caches, &options.cluster_domain);
-    let new_reservations = operator.context().per_object::<BucketController, _>();
+    let new_reservations = context.per_object::<BucketController, _>();
     let builder = add_bucket_controller(operator, caches, &rivals, &new_reservations, options);
+    let builder = watch_retained(builder, caches);
     let queue = builder.queue();
     watch_facts(watch_scheme(watch_aliases(builder, caches), caches), caches)
         .enabled_by(FEATURE, options.buckets)
@@ -156,12 +157,25 @@ fn register_buckets(operator: Operator, caches: &Caches, options: &Options) -> O
         .listens(&caches.buckets, rivals.on_bucket(&queue))
         .listens(&caches.clusters, rivals.on_cluster(&queue))
         .effects(BucketEffects::new(
+            &context,
+            caches,
             options.access.clone(),
             rivals,
-            events,
+            locate_s3_in(options.cluster_domain.clone()),
             new_reservations,
         ))
         .status(bucket::CONTRACT)
+}
+
+/// A bucket is emptied at the address that the Secrets of keys hold.
+fn locate_s3_in(cluster_domain: String) -> LocateS3 {
+    Box::new(move |cluster, target| {
+        let location = key::locate_s3(cluster, target, &cluster_domain)?;
+        Some(S3Api {
+            endpoint: Endpoint::parse(&location.endpoint).ok()?,
+            region: location.region,
+        })
+    })
 }
 
 fn watch_aliases(
@@ -189,7 +203,8 @@ fn add_bucket_controller(
     let keys = options.keys.then(|| KeyCheck::new(&context, caches));
     let old_aliases = OldAliases {
         users: exposure::controllers::view_children(&context, caches),
-        unused_since: context.per_object::<BucketController, _>(),
+        buckets: caches.buckets.clone(),
+        renames: context.per_object::<BucketController, _>(),
     };
     let controller = BucketController::new(
         caches.clone(),

@@ -17,7 +17,7 @@ use reconcile_kit::hex::hex;
 use crate::{
     admin::{
         AdminError, AdminErrorClass, BucketId, BucketInfo, BucketQuotas, BucketUpdate, Call, ClusterHealth,
-        GarageAdmin, KeyAnswer, KeyId, KeyInfo, KeyRequest, WebsiteDocuments, WebsiteUpdate,
+        GarageAdmin, KeyAnswer, KeyId, KeyInfo, KeyRequest, ObjectRequest, WebsiteDocuments, WebsiteUpdate,
     },
     bucket::{
         ALIASES_ANNOTATION, Deletion, DriveError, End, Known, RESERVATION_ANNOTATION, Recorder,
@@ -70,6 +70,8 @@ struct FakeState {
     keys: BTreeMap<KeyId, Option<KeyInfo>>,
     /// The ids of `keys`, the oldest first.
     key_order: Vec<KeyId>,
+    uploads: BTreeMap<BucketId, u64>,
+    first_aliases: BTreeMap<BucketId, String>,
     log: Vec<(Call, String)>,
     faults: Vec<(Call, Fault)>,
     health: Option<ClusterHealth>,
@@ -164,6 +166,12 @@ impl FakeGarage {
         }
     }
 
+    /// Returns the alias with which a bucket was created. A real Garage does not keep it.
+    #[must_use]
+    pub fn find_first_alias(&self, id: &BucketId) -> Option<String> {
+        lock(&self.0).first_aliases.get(id).cloned()
+    }
+
     /// Takes a bucket away, behind the Admin API's back.
     pub fn lose(&self, id: &BucketId) {
         lock(&self.0).buckets.remove(id);
@@ -233,6 +241,7 @@ impl FakeState {
             cors_rules: bucket.rules.cors.clone(),
             objects: bucket.objects,
             bytes: bucket.bytes,
+            unfinished_uploads: self.uploads.get(id).map_or(0, |count| count.cast_signed()),
             quotas: bucket.quotas,
             created: Some("2026-01-01T00:00:00Z".to_owned()),
         })
@@ -298,6 +307,7 @@ impl GarageAdmin for FakeGarage {
                 );
             }
             let id = s.new_id()?;
+            s.first_aliases.insert(id.clone(), alias.to_owned());
             s.buckets.insert(
                 id.clone(),
                 FakeBucket {
@@ -415,6 +425,12 @@ impl GarageAdmin for FakeGarage {
         .await
     }
 
+    async fn send_object_request(&self, request: ObjectRequest<'_>) -> Result<Vec<String>, AdminError> {
+        self.call(request.call(), String::new(), |s| {
+            s.answer_object_request(request)
+        })
+        .await
+    }
     async fn send_key_request(&self, request: &KeyRequest) -> Result<KeyAnswer, AdminError> {
         let about = request.key().map(KeyId::to_string).unwrap_or_default();
         self.call(request.call(), about, |s| s.answer_key_request(request))
@@ -589,6 +605,9 @@ impl GarageAdmin for KillableAdmin<'_> {
     }
     async fn send_key_request(&self, request: &KeyRequest) -> Result<KeyAnswer, AdminError> {
         self.points.around(self.inner.send_key_request(request)).await
+    }
+    async fn send_object_request(&self, request: ObjectRequest<'_>) -> Result<Vec<String>, AdminError> {
+        self.points.around(self.inner.send_object_request(request)).await
     }
 }
 
@@ -1194,6 +1213,7 @@ pub async fn drive_until(
 }
 
 mod keys;
+mod objects;
 mod rules;
 pub use rules::build_rules_update;
 #[cfg(test)]

@@ -271,6 +271,8 @@ pub enum Action {
     KeyEdited(crate::keys::KeyEdit),
     /// A restore, a wrong Garage, or nodes that are behind.
     Accident(crate::keys::Accident),
+    /// A step of a history with previews.
+    Preview(crate::previews::PreviewEvent),
     /// A user edits a document in Tyk, counted among those that are there.
     TykEdited {
         /// Number of the site.
@@ -384,6 +386,9 @@ const WRITTEN: [&str; 9] = [
 
 /// Writes the history of a seed.
 pub fn write(seed: u64) -> History {
+    if seed >= crate::previews::FIRST_PREVIEW_SEED {
+        return crate::previews::write(seed);
+    }
     if seed >= crate::protection::FIRST_PROTECTION_SEED {
         return crate::protection::write(seed);
     }

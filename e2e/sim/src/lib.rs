@@ -15,6 +15,7 @@
 //! bucket_steps  rules of buckets, pauses, labels that allow hostnames
 //! oracle        what must stand in the end, from the contracts   play      one history from start to verdict; shrinking
 //! keys          the histories with GarageKeys, and their oracle   nodes     stale reads of a Garage of several nodes
+//! previews      the histories that delete buckets with objects, and their rules
 //! protection    the histories with AuthenticationFilters and the demand, and their rules
 //! ```
 #![allow(
@@ -44,6 +45,7 @@ pub mod others;
 pub mod outside;
 pub mod pauses;
 pub mod play;
+pub mod previews;
 pub mod protection;
 pub mod random;
 pub mod register;

@@ -33,7 +33,7 @@ struct Arguments {
     /// Seed of the first one. From 1000000000 on, the histories are about GarageKeys. From 2000000000 on, they also
     /// have restores, a wrong Garage and stale reads. From 3000000000 on, they are about the Pods of a gateway. From
     /// 4000000000 on, those also serve GRPCRoutes and demand client certificates. From 5000000000 on, they are
-    /// about AuthenticationFilters.
+    /// about AuthenticationFilters, and from 6000000000 on about spec.emptyOnDelete.
     #[arg(long, default_value_t = 1)]
     from: u64,
     /// Play only the seeds whose histories have Tyk extensions.

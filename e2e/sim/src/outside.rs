@@ -15,7 +15,7 @@ use bytes::Bytes;
 use routewright_garage::{
     admin::{
         AdminError, AdminErrorClass, BucketId, BucketInfo, BucketUpdate, Call, ClusterHealth, Endpoint,
-        Fenced, GarageAdmin, KeyAnswer, KeyRequest, Token,
+        Fenced, GarageAdmin, KeyAnswer, KeyRequest, ObjectRequest, Token,
     },
     admin_access::Connect,
     testing::FakeGarage,
@@ -466,6 +466,11 @@ fn unreachable_error() -> reqwest::Error {
 }
 
 impl GarageSite {
+    /// Returns the alias with which a bucket was created.
+    pub fn find_origin(&self, id: &BucketId) -> String {
+        self.garage.find_first_alias(id).unwrap_or_default()
+    }
+
     /// Gives it several nodes.
     pub fn set_nodes(&self, nodes: Nodes) {
         *lock(&self.nodes) = Some(nodes);
@@ -708,6 +713,18 @@ impl GarageAdmin for GarageClient {
         self.call(Call::DeleteBucket, id.as_str(), async |garage: &FakeGarage| {
             garage.delete_bucket(id).await
         })
+        .await
+    }
+    async fn send_object_request(&self, request: ObjectRequest<'_>) -> Result<Vec<String>, AdminError> {
+        let about = self.site.as_ref().and_then(|site| {
+            let id = site.garage.find_target(request)?;
+            Some(format!("{id} {}", site.find_origin(&id)))
+        });
+        self.call(
+            request.call(),
+            &about.unwrap_or_default(),
+            async |garage: &FakeGarage| garage.send_object_request(request).await,
+        )
         .await
     }
     async fn send_key_request(&self, request: &KeyRequest) -> Result<KeyAnswer, AdminError> {

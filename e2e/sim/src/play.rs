@@ -255,8 +255,10 @@ fn come_to_rest(world: &mut World) -> oracle::Judgement {
     world.judge.tell("* the world is quiet".to_owned());
     world.check_outside();
     cluster::judge_leaders(world);
+    let has_previews = world.seed >= crate::previews::FIRST_PREVIEW_SEED;
     let mut judgement = match keys::has_keys(world) {
         true => keys::judge_end(world),
+        false if has_previews => crate::previews::judge_end(world),
         false if crate::protection::has_filters(world) => crate::protection::judge_end(world),
         false if world.fleet.is_some() => crate::fleet::judge_end(world),
         false => oracle::judge(&world.snapshot()),
@@ -276,7 +278,7 @@ fn come_to_rest(world: &mut World) -> oracle::Judgement {
     }
     // Histories with keys have an oracle of their own, and no rules.
     let has_rules = world.installations.iter().any(|one| one.flags.buckets) && !keys::has_keys(world);
-    if judgement.violations.is_empty() && has_rules {
+    if judgement.violations.is_empty() && has_rules && !has_previews {
         judge_client_rules(world, &mut judgement);
     }
     judgement
@@ -480,6 +482,11 @@ fn act(
             later.extend(follows.map(|(at, then)| (at, Later::Other(then))));
         }
         Action::KeyEdited(edit) => edit.perform(world),
+        Action::Preview(event) => {
+            if let Some(request) = event.perform(world) {
+                act(world, &request, later, old);
+            }
+        }
         Action::Accident(accident) => accident.perform(world),
         Action::TykEdited { site, nth, removed } => {
             world.judge.tamper();

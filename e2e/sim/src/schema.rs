@@ -27,7 +27,8 @@ const TEXTS: [&str; 16] = [
 
 /// The fields and values that no history draws, by kind and place below `spec`. One more choice would change the history of
 /// every seed that edits the kind.
-const NOT_DRAWN: [(&str, &str, &str); 10] = [
+const NOT_DRAWN: [(&str, &str, &str); 11] = [
+    ("GarageBucket", "", "emptyOnDelete"),
     ("GarageBucket", "/website/properties", "routingRules"),
     ("GarageBucket", "/website/properties", "fallbackDocument"),
     ("GarageBucket", "/websiteExposure/properties", "redirectHostnames"),

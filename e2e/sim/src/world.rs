@@ -42,7 +42,7 @@ use crate::{
 };
 
 /// The flags that an installation starts with.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Flags {
     /// `--instance`
     pub instance: String,
@@ -109,7 +109,7 @@ pub struct World {
     pub installations: Vec<Installation>,
     /// Where everybody else lives: users, other software, the Tyks.
     platform: Host,
-    seed: u64,
+    pub(crate) seed: u64,
     now: Duration,
     seen: u64,
     calm_steps: u32,
@@ -853,6 +853,15 @@ struct Ears {
 impl Ear for Ears {
     fn heard(&self, call: Outside) {
         self.judge.heard(&self.who, &call);
+        if let ("DeleteObjects" | "CleanupIncompleteUploads", Some((id, origin))) =
+            (call.call.as_str(), call.about.split_once(' '))
+            && !crate::previews::judge_destruction(&self.server.list("GarageBucket", ""), origin)
+        {
+            self.judge.violated(
+                "a bucket that is adopted or lacks emptyOnDelete loses objects",
+                format!("{}: {id}", self.who),
+            );
+        }
         if let ("RemoveBucketAlias", Some((id, alias))) = (call.call.as_str(), call.about.split_once(' ')) {
             let buckets = self.server.list("GarageBucket", "");
             let children = ["Ingress", "HTTPRoute"]

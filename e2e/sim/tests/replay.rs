@@ -49,7 +49,7 @@ fn difference<'a>(
 #[test]
 #[ignore = "needs minutes without optimisation"]
 fn two_histories_of_each_family_break_no_rule() {
-    use routewright_sim::{fleet, keys, protection};
+    use routewright_sim::{fleet, keys, previews, protection};
     for (first, subjects) in [
         (1, &["exposure.", "tyk."][..]),
         (keys::FIRST_SEED, &["keys.permissions"]),
@@ -57,6 +57,7 @@ fn two_histories_of_each_family_break_no_rule() {
         (fleet::FIRST_FLEET_SEED, &["fleet.routes"]),
         (fleet::FIRST_PROTOCOL_SEED, &["fleet.authority"]),
         (protection::FIRST_PROTECTION_SEED, &["protection.open"]),
+        (previews::FIRST_PREVIEW_SEED, &["previews.held"]),
     ] {
         let output = Command::new(env!("CARGO_BIN_EXE_sim"))
             .args(["--seeds", "2", "--from", &first.to_string(), "--shorten", "0"])
@@ -179,6 +180,21 @@ fn histories_with_authentication_filters_break_no_rule() {
         "protection.shared",
     ] {
         assert!(told.contains(rule), "{rule} is not judged: {told}");
+    }
+}
+
+#[test]
+#[ignore = "needs minutes without optimisation"]
+fn histories_with_previews_break_no_rule() {
+    let from = routewright_sim::previews::FIRST_PREVIEW_SEED.to_string();
+    let output = Command::new(env!("CARGO_BIN_EXE_sim"))
+        .args(["--seeds", "30", "--from", &from, "--shorten", "0"])
+        .output()
+        .unwrap();
+    let told = String::from_utf8(output.stdout).unwrap();
+    assert!(output.status.success(), "{told}");
+    for subject in ["DeleteObjects", "previews.held", "previews.return"] {
+        assert!(told.contains(subject), "{subject} is missing: {told}");
     }
 }
 

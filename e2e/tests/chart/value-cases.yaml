@@ -14,6 +14,7 @@
   values:
     clusterDomain: {set: corp.test, at: [operator/spec/containers/0/env], has: [{name: CLUSTER_DOMAIN, value: corp.test}]}
     concurrency: {set: 3, at: [operator/spec/containers/0/env], has: [{name: CONCURRENCY, value: "3"}]}
+    guards.allowEmptyOnDelete: {set: true, at: [operator/spec/containers/0/env], has: [{name: ALLOW_EMPTY_ON_DELETE, value: "true"}]}
     guards.requireHostnameLabels: {set: true, at: [operator/spec/containers/0/env], has: [{name: REQUIRE_HOSTNAME_LABELS, value: "true"}]}
     leaderElection.leaseDuration: {set: 60, at: [operator/spec/containers/0/env], has: [{name: LEADER_ELECT_LEASE_DURATION, value: "60"}]}
     leaderElection.renewDeadline: {set: 45, at: [operator/spec/containers/0/env], has: [{name: LEADER_ELECT_RENEW_DEADLINE, value: "45"}]}

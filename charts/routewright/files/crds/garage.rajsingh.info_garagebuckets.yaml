@@ -178,6 +178,11 @@ spec:
                 - Delete
                 - Retain
                 type: string
+              emptyOnDelete:
+                description: >-
+                  With deletionPolicy Delete, deleting this object destroys all objects and
+                  unfinished uploads of the bucket. Applies only to a bucket that this object created.
+                type: boolean
               globalAlias:
                 description: Global alias of the bucket; metadata.name when left out.
                 maxLength: 63
@@ -802,6 +807,11 @@ spec:
               createdAt:
                 description: When Garage created the bucket.
                 format: date-time
+                type: string
+              creationRecord:
+                description: >-
+                  The uid of this object and the ID of the bucket that it created. Absent for an
+                  adopted bucket.
                 type: string
               globalAlias:
                 description: Global alias that Garage has recorded.

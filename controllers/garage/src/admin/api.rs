@@ -5,7 +5,7 @@ use reconcile_kit::http::MayWrite;
 
 use super::{
     AdminError, AdminErrorClass, BucketId, BucketInfo, BucketUpdate, Call, ClusterHealth, KeyAnswer,
-    KeyRequest,
+    KeyRequest, ObjectRequest,
 };
 
 /// The used part of Garage's Admin API. One call is one request: no implementation retries.
@@ -27,6 +27,8 @@ pub trait GarageAdmin: Send + Sync {
     async fn remove_alias(&self, id: &BucketId, alias: &str) -> Result<BucketInfo, AdminError>;
     /// Removes an empty bucket with its aliases.
     async fn delete_bucket(&self, id: &BucketId) -> Result<(), AdminError>;
+    /// Makes one call about the contents of a bucket. A name that XML cannot carry takes a request of its own.
+    async fn send_object_request(&self, request: ObjectRequest<'_>) -> Result<Vec<String>, AdminError>;
     /// Makes one call about keys.
     async fn send_key_request(&self, request: &KeyRequest) -> Result<KeyAnswer, AdminError>;
 }
@@ -86,6 +88,12 @@ impl<A: GarageAdmin> GarageAdmin for Fenced<A> {
     async fn delete_bucket(&self, id: &BucketId) -> Result<(), AdminError> {
         self.check(Call::DeleteBucket)?;
         self.inner.delete_bucket(id).await
+    }
+    async fn send_object_request(&self, request: ObjectRequest<'_>) -> Result<Vec<String>, AdminError> {
+        if request.call().writes() {
+            self.check(request.call())?;
+        }
+        self.inner.send_object_request(request).await
     }
     async fn send_key_request(&self, request: &KeyRequest) -> Result<KeyAnswer, AdminError> {
         if request.call().writes() {

@@ -1,7 +1,7 @@
 //! The names of the calls, for URLs, errors and token scopes. Sends nothing.
 
 reconcile_kit::named_enum! {
-    /// The calls of the Admin API that this product makes.
+    /// The calls to Garage that this product makes.
     #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
     pub enum Call {
         /// `GET /v2/GetClusterHealth`
@@ -36,6 +36,12 @@ reconcile_kit::named_enum! {
         DenyBucketKey,
         /// `GET /v2/ListBuckets`
         ListBuckets,
+        /// `POST /v2/CleanupIncompleteUploads`
+        CleanupIncompleteUploads,
+        /// `GET /BUCKET?list-type=2` of the S3 API
+        ListObjectsV2,
+        /// `POST /BUCKET?delete` of the S3 API
+        DeleteObjects,
     }
 }
 
@@ -66,10 +72,18 @@ impl Call {
             Self::AllowBucketKey => "a permission that a key lacks",
             Self::DenyBucketKey => "a permission that is no longer wanted",
             Self::ListBuckets => "a GarageKey with `spec.allBuckets`",
+            Self::CleanupIncompleteUploads => "`spec.emptyOnDelete` with unfinished uploads",
+            Self::ListObjectsV2 | Self::DeleteObjects => "`spec.emptyOnDelete`",
         }
     }
 
-    /// Whether only GarageKeys need the call.
+    /// Whether the call goes to the S3 API, and so belongs to no token's scope.
+    #[must_use]
+    pub fn is_s3(self) -> bool {
+        self >= Self::ListObjectsV2
+    }
+
+    /// Whether only GarageKeys and `spec.emptyOnDelete` need the call.
     #[must_use]
     pub fn is_about_keys(self) -> bool {
         self >= Self::GetKeyInfo
@@ -85,6 +99,7 @@ impl Call {
                 | Self::GetKeyInfo
                 | Self::ListKeys
                 | Self::ListBuckets
+                | Self::ListObjectsV2
         )
     }
 }

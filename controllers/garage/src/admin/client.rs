@@ -15,8 +15,9 @@ use tracing::Instrument as _;
 
 use super::{
     AdminError, AdminErrorClass, BucketId, BucketInfo, BucketUpdate, Call, ClusterHealth, Endpoint,
-    GarageAdmin, KeyAnswer, KeyInfo, KeyRequest, Token, TokenError,
+    GarageAdmin, KeyAnswer, KeyInfo, KeyRequest, ObjectRequest, Token, TokenError,
     error::{ErrorDocument, classify, describe_failure, describe_redirect},
+    objects::S3Call,
 };
 
 /// The longest that one call may take, from connecting to the last byte of the answer.
@@ -38,9 +39,9 @@ pub struct HttpError(String);
 /// The connections, trusted certificates and limits that the clients of all Garage clusters share.
 #[derive(Clone, Debug)]
 pub struct AdminHttp {
-    client: Client,
-    timeout: Duration,
-    body_cap: usize,
+    pub(super) client: Client,
+    pub(super) timeout: Duration,
+    pub(super) body_cap: usize,
 }
 
 impl AdminHttp {
@@ -233,7 +234,9 @@ impl AdminClient {
                  wrong, expired, or its scope lacks {call}; as static admin_token one with a dot never works"
             ),
             AdminErrorClass::Unauthorized => {
-                format!("; the token is wrong, expired, or its scope lacks {call}")
+                format!(
+                    "; the token is wrong, expired, or its scope lacks {call}; a Garage without an admin_token needs a token from `garage admin-token create`"
+                )
             }
             AdminErrorClass::Garbage => {
                 "; this does not look like Garage's Admin API v2, check the endpoint".to_owned()
@@ -291,6 +294,22 @@ impl GarageAdmin for AdminClient {
         self.send(Call::DeleteBucket, &[("id", id.as_str())], NO_BODY)
             .await
             .map(drop)
+    }
+    async fn send_object_request(&self, request: ObjectRequest<'_>) -> Result<Vec<String>, AdminError> {
+        let call = request.call();
+        match request {
+            ObjectRequest::List(bucket, after) => {
+                return S3Call::new(&self.http, call, bucket)?.list(after).await;
+            }
+            ObjectRequest::Delete(bucket, names) => {
+                S3Call::new(&self.http, call, bucket)?.delete(names).await?
+            }
+            ObjectRequest::AbortUploads(id) => {
+                let body = json!({ "bucketId": id.as_str(), "olderThanSecs": 0 });
+                self.send(call, &[], Some(body)).await?;
+            }
+        }
+        Ok(Vec::new())
     }
     async fn send_key_request(&self, request: &KeyRequest) -> Result<KeyAnswer, AdminError> {
         let (call, query, body) = (request.call(), request.query(), request.body());

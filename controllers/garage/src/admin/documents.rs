@@ -120,6 +120,9 @@ pub struct BucketInfo {
     /// Bytes in it.
     #[serde(default)]
     pub bytes: u64,
+    /// Unfinished uploads in it.
+    #[serde(default)]
+    pub unfinished_uploads: i64,
     /// Its quotas.
     #[serde(default)]
     pub quotas: BucketQuotas,

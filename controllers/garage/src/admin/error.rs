@@ -56,7 +56,7 @@ reconcile_kit::named_enum! {
 
 /// A call that failed. Says which call, at which endpoint, and why; never holds the token.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("Garage Admin API {endpoint}: {call}: {detail}")]
+#[error("Garage {} API {endpoint}: {call}: {detail}", if .call.is_s3() { "S3" } else { "Admin" })]
 pub struct AdminError {
     class: AdminErrorClass,
     call: Call,

@@ -1,4 +1,4 @@
-//! The client of Garage's Admin API v2. Only the protocol lives here: [`crate::bucket`] and [`crate::connect_only`] decide
+//! The client of Garage's Admin API v2, and of two calls of S3. Only the protocol lives here: [`crate::bucket`] and [`crate::connect_only`] decide
 //! when to call and interpret the answers.
 
 mod api;
@@ -8,6 +8,7 @@ mod documents;
 mod endpoint;
 mod error;
 mod keys;
+mod objects;
 mod rules;
 mod token;
 
@@ -24,6 +25,9 @@ pub use keys::{
     Credentials, KeyAnswer, KeyBucket, KeyId, KeyInfo, KeyRequest, KeyRights, KeySettings, ListedBucket,
     ListedKey, Permissions, SecretKey,
 };
+#[cfg(any(test, feature = "testing"))]
+pub(crate) use objects::PAGE;
+pub use objects::{ObjectRequest, S3Api, S3Bucket};
 pub use rules::{
     CorsRule, Expiration, LifecycleRule, RoutingCondition, RoutingRedirect, RoutingRule, RuleFilter,
     UploadExpiration,

@@ -676,7 +676,7 @@ fn labels_are_stable_and_retries_follow_the_class() {
         );
     }
     let writes: Vec<_> = Call::ALL.into_iter().filter(|c| c.writes()).collect();
-    assert_eq!(writes.len(), 11, "{writes:?}");
+    assert_eq!(writes.len(), 13, "{writes:?}");
 }
 
 #[tokio::test]

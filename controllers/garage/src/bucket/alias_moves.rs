@@ -1,16 +1,21 @@
 //! Enqueues an exposed bucket when another object gets its alias. The bucket may have lost the alias in Garage, and its host
-//! would serve the other bucket until the next check for drift. Also enqueues the buckets that wait for the alias of a deleted one.
+//! would serve the other bucket until the next check for drift. Also enqueues the buckets that wait for an alias that becomes free.
 
 use std::collections::BTreeSet;
 
+use kube::ResourceExt as _;
 use parking_lot::Mutex;
 use reconcile_kit::{
+    Object as _,
     cache::{Change, Handle, Listener},
     run::WorkQueue,
+    status::condition::find,
 };
 
+use super::{ALIASES_ANNOTATION, FINALIZER, plan::READY};
 use crate::facts::{
     Bucket,
+    alias::TAKEN_REASON,
     reference::{name_of, name_wanted_alias, namespace_of, non_empty},
 };
 
@@ -68,14 +73,46 @@ pub(crate) fn on_alias_move(queue: WorkQueue<Bucket>) -> Listener<Bucket> {
     })
 }
 
-/// Returns the listener that wakes the heirs of a deleted bucket, as after a rename of the object.
+/// Lists the aliases that Routewright holds for an object, or is about to bind.
+fn list_recorded(bucket: &Bucket) -> impl Iterator<Item = &str> {
+    let recorded = bucket
+        .annotations()
+        .get(ALIASES_ANNOTATION)
+        .into_iter()
+        .flat_map(|list| list.split(','));
+    recorded.chain(read_alias(bucket))
+}
+
+/// Whether the clean-up has ended. Another finalizer can keep such an object.
+fn is_released(bucket: &Bucket) -> bool {
+    bucket.metadata.deletion_timestamp.is_some() && !bucket.finalizers().iter().any(|name| name == FINALIZER)
+}
+
+pub(super) fn waits_for(bucket: &Bucket, alias: &str) -> bool {
+    name_wanted_alias(bucket) == alias && read_alias(bucket) != Some(alias)
+}
+
+fn is_refused(bucket: &Bucket) -> bool {
+    find(bucket.conditions(), READY).is_some_and(|ready| ready.reason == TAKEN_REASON)
+}
+
+/// Returns the listener that wakes the heirs of an alias when it is freed, and its last holder when an heir appears.
 pub(crate) fn on_alias_release(buckets: Handle<Bucket>, queue: WorkQueue<Bucket>) -> Listener<Bucket> {
     Box::new(move |change| {
-        if let Change::Deleted { old } = change
-            && let Some(alias) = read_alias(old)
-        {
+        let (old, new) = match change {
+            Change::Applied { old: Some(old), new } => (old, Some(new).filter(|new| !is_released(new))),
+            Change::Deleted { old } => (old, None),
+            _ => return,
+        };
+        for alias in list_recorded(old) {
+            if !new.is_some_and(|new| list_recorded(new).any(|kept| kept == alias)) {
+                queue.push_matching(&buckets.store(), |other| waits_for(other, alias));
+            }
+        }
+        if let Some(heir) = new.filter(|new| is_refused(new) && !is_refused(old)) {
+            let alias = name_wanted_alias(heir);
             queue.push_matching(&buckets.store(), |other| {
-                name_wanted_alias(other) == alias && read_alias(other) != Some(alias)
+                name_wanted_alias(other) != alias && list_recorded(other).any(|held| held == alias)
             });
         }
     })

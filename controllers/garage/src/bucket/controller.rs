@@ -3,8 +3,8 @@
 use reconcile_kit::{Controller, End, Outcome, PerObject, Plan, ReconcileError, Report, Request};
 
 use super::{
-    BucketPlan, BucketState, DRIFT, KeyCheck, OldAliases, old_aliases::RECHECK, ownership::Rivals, plan,
-    progress::add_generation, records::add_records, report, report_error,
+    BucketPlan, BucketState, DRIFT, KeyCheck, OldAliases, emptying_consent::note_obstacle, ownership::Rivals,
+    plan, progress::add_generation, records::add_records, report, report_error, way_back::add_steps,
 };
 use crate::facts::{
     Bucket,
@@ -92,8 +92,9 @@ impl Controller for BucketController {
             End::Failed(error) => report_error(bucket, error),
         };
         if holds_alias && report.outcome == Outcome::RequeueAfter(DRIFT) {
-            report.outcome = Outcome::RequeueAfter(RECHECK);
+            report.outcome = Outcome::RequeueAfter(self.old_aliases.find_recheck(bucket));
         }
+        let report = add_steps(note_obstacle(report, bucket, &self.caches), bucket);
         note_ignored(
             add_generation(add_records(report, bucket, self.take_reservation(bucket)), bucket),
             bucket.additions().ignored.as_deref(),

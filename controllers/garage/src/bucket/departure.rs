@@ -14,10 +14,11 @@ pub(super) async fn delete_without_cluster(
     bucket: &GarageBucket,
     last_access: &LastAccess,
     rivals: &Rivals,
+    is_emptied: bool,
 ) -> Result<bool, ReconcileError> {
     let meta = &bucket.metadata;
     // A node that is behind may take such a bucket for empty.
-    if shows_objects(bucket) {
+    if !is_emptied && shows_objects(bucket) {
         return Ok(false);
     }
     // Without the cluster, nothing tells whether a claim through another cluster is about the same Garage.

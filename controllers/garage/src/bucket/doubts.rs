@@ -108,8 +108,13 @@ pub(super) fn shows_objects(bucket: &GarageBucket) -> bool {
         .status
         .as_ref()
         .and_then(|status| status.quota_usage.as_deref());
-    let waits =
-        [RefusalReason::BucketNotEmpty, RefusalReason::DeletionUnconfirmed].map(RefusalReason::as_str);
+    let waits = [
+        RefusalReason::BucketNotEmpty,
+        RefusalReason::Emptying,
+        RefusalReason::EmptyingFailed,
+        RefusalReason::DeletionUnconfirmed,
+    ]
+    .map(RefusalReason::as_str);
     usage
         .and_then(|usage| usage.object_count)
         .is_some_and(|count| count > 0)

@@ -27,6 +27,10 @@ pub trait Recorder: Send + Sync {
     async fn persist_annotation(&self, key: &str, value: Option<&str>) -> Result<(), ReconcileError>;
     /// Sets status.bucketId.
     async fn persist_status_bucket_id(&self, id: &BucketId) -> Result<(), ReconcileError>;
+    /// Sets status.bucketId to a bucket that was created for this object.
+    async fn persist_created_bucket_id(&self, id: &BucketId) -> Result<(), ReconcileError> {
+        self.persist_status_bucket_id(id).await
+    }
     /// Creates a bucket. An implementation can remember a call that gets no answer.
     async fn create_bucket(&self, admin: &dyn GarageAdmin, alias: &str) -> Result<BucketInfo, AdminError> {
         admin.create_bucket(alias).await
@@ -137,14 +141,14 @@ async fn perform_step(
                 known.claimed_by = Some(other);
                 return Ok(None);
             }
-            owner.persist_status_bucket_id(&id).await?;
-            known.bucket_id = Some(id.to_string());
-            // The reserved bucket is now the recorded one.
-            if let Lookup::Found(info) = &observed.by_reservation
-                && info.id == id
-            {
+            if matches!(&observed.by_reservation, Lookup::Found(info) if info.id == id) {
+                owner.persist_created_bucket_id(&id).await?;
+                // The reserved bucket is now the recorded one.
                 observed.by_id = observed.by_reservation.clone();
+            } else {
+                owner.persist_status_bucket_id(&id).await?;
             }
+            known.bucket_id = Some(id.to_string());
         }
         Step::Create(alias) => match owner.create_bucket(admin, &alias).await {
             Ok(info) => observed.by_reservation = Lookup::Found(info),

@@ -5,24 +5,35 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use kube::{Resource, ResourceExt};
 use reconcile_kit::{
-    Effects, ErrorClass, Note, OwnerPatch, PerObject, ReconcileError, Request, Undone, events::EventSink,
-    owner::OwnerWrite,
+    Context, Effects, ErrorClass, Note, OwnerPatch, PerObject, ReconcileError, Request, Undone,
+    events::EventSink, owner::OwnerWrite,
 };
 use routewright_crds::GarageBucket;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::{
-    BlockReason, BucketController, BucketPlan, BucketState, Creation, DriveError, End, Known,
-    RESERVATION_ANNOTATION, Recorder, Usage, WantedBucket, Work, alias_binds::AliasBinds, doubts::Doubts,
-    drive, ownership::Rivals, pending_creates::PendingCreates, plan::is_foreign, records::list_lost,
-    restore::restore_by_alias, status::usage_to_publish,
+    BlockReason, BucketController, BucketPlan, BucketState, Creation, Doubt, DriveError, End, Known,
+    LocateS3, RESERVATION_ANNOTATION, Recorder, RefusalReason, Usage, WantedBucket, Work,
+    alias_binds::AliasBinds,
+    doubts::Doubts,
+    drive,
+    emptying::{Contents, Emptier},
+    ownership::Rivals,
+    pending_creates::PendingCreates,
+    plan::is_foreign,
+    records::list_lost,
+    restore::restore_by_alias,
+    status::usage_to_publish,
+    way_back::{Retentions, SITE_OFFLINE},
 };
 use crate::{
     admin::{AdminError, AdminErrorClass, BucketId, BucketInfo, CanonicalEndpoint, GarageAdmin},
     connect_only::{HandleVerdict, admin_access::Access},
     facts::{
         Bucket,
+        bucket::CREATION_RECORD,
+        caches::Caches,
         protection::{LOGIN_ANNOTATION, PRIVATE_ANNOTATION, needs_login, needs_mark},
         reference::cluster_of,
     },
@@ -44,22 +55,38 @@ pub struct BucketEffects {
     creates: PendingCreates,
     binds: AliasBinds,
     doubts: Doubts,
+    emptier: Emptier,
+    retentions: Retentions,
     /// The reservation of a run that has bound no bucket. The report takes it, so that its copy costs no second write.
     new_reservations: PerObject<String>,
 }
 
 impl BucketEffects {
     pub(crate) fn new(
+        context: &Context,
+        caches: &Caches,
         access: Arc<dyn Access>,
         rivals: Rivals,
-        events: Arc<dyn EventSink>,
+        locate_s3: LocateS3,
         new_reservations: PerObject<String>,
     ) -> Self {
         Self {
+            emptier: Emptier {
+                access: Arc::clone(&access),
+                caches: caches.clone(),
+                rivals: rivals.clone(),
+                locate_s3,
+                memory: PerObject::default(),
+            },
+            retentions: Retentions {
+                client: context.client.clone(),
+                caches: caches.clone(),
+                rivals: rivals.clone(),
+            },
             access,
             last_access: LastAccess::default(),
             rivals,
-            events,
+            events: Arc::new(context.events::<BucketController>()),
             usage_changed: PerObject::default(),
             creates: PendingCreates::default(),
             binds: AliasBinds::default(),
@@ -83,29 +110,48 @@ impl BucketEffects {
         {
             mark_private(&request.object, owner).await?;
         }
+        let bucket = request.object.as_ref();
+        if matches!(plan, BucketPlan::Work(_)) {
+            restore_records(bucket, owner).await?;
+        }
+        self.emptier.remember_api(bucket, plan);
+        let mut is_emptied = false;
+        if request.deleting {
+            // Boxed, so that the future of every other reconcile stays small.
+            match Box::pin(self.emptier.empty(bucket, plan, owner, &self.last_access)).await? {
+                Contents::Untouched => {}
+                Contents::Emptied => is_emptied = true,
+                Contents::Pending(refusal) => return Ok(Some(BucketState::Kept(refusal))),
+                Contents::KeyLeft(message) => self.warn(bucket, "LeftInGarage", message).await,
+            }
+        }
         Ok(match plan {
             BucketPlan::NotOurs => Some(BucketState::Unmanaged),
             BucketPlan::Blocked(reason, message) => Some(BucketState::Blocked(*reason, message.clone())),
-            BucketPlan::Work(work) => {
-                restore_records(&request.object, owner).await?;
-                self.drive_bucket(request, work, owner).await?
+            BucketPlan::Work(work) => self.drive_bucket(request, work, owner, is_emptied).await?,
+            BucketPlan::Release => {
+                if let Some(steps) = self.retentions.record(bucket).await? {
+                    self.warn(bucket, SITE_OFFLINE, steps).await;
+                }
+                None
             }
-            BucketPlan::Release => None,
             BucketPlan::Abandon(why) => {
-                self.abandon(&request.object, why).await?;
+                self.abandon(bucket, why, is_emptied).await?;
                 None
             }
         })
     }
 
     /// Deletes the bucket of an object without a cluster if that is safe, and warns otherwise.
-    async fn abandon(&self, bucket: &Bucket, why: &str) -> Result<(), ReconcileError> {
+    async fn abandon(&self, bucket: &Bucket, why: &str, is_emptied: bool) -> Result<(), ReconcileError> {
         let wanted = WantedBucket::of(bucket, None);
         // An earlier run may have deleted the bucket, and failed to remove the finalizer.
         if self.doubts.has_deleted(&wanted) {
             return Ok(());
         }
-        if super::departure::delete_without_cluster(bucket, &self.last_access, &self.rivals).await? {
+        if super::departure::delete_without_cluster(bucket, &self.last_access, &self.rivals, is_emptied)
+            .await?
+        {
             self.doubts.note_deletion(&wanted);
         } else {
             self.warn_abandoned(bucket, why).await;
@@ -118,6 +164,7 @@ impl BucketEffects {
         request: &Request<Bucket>,
         work: &Work,
         owner: &OwnerPatch,
+        is_emptied: bool,
     ) -> Result<Option<BucketState>, ReconcileError> {
         let (bucket, target, wanted) = (request.object.as_ref(), &work.target, &work.wanted);
         let mut known = work.known.clone();
@@ -140,6 +187,11 @@ impl BucketEffects {
             self.doubts
                 .prepare(admin.as_ref(), bucket, wanted, &mut known)
                 .await;
+        }
+        if is_emptied {
+            // The count of objects may lag, and no object is to be spared.
+            known.has_held_objects = false;
+            known.doubts.retain(|doubt| *doubt != Doubt::Empty);
         }
         let recorder = ObjectRecorder {
             effects: self,
@@ -166,9 +218,24 @@ impl BucketEffects {
             self.binds.release(&(recorder.garage.clone(), alias.clone()), id);
         }
         self.binds.prune();
-        let end = end?;
+        let end = match end? {
+            End::Stay(refusal) if is_emptied && refusal.reason == RefusalReason::BucketNotEmpty => {
+                End::Stay(self.emptier.note_refusal(bucket))
+            }
+            end => end,
+        };
+        Ok(self.conclude_run(bucket, wanted, &known, end).await)
+    }
+
+    async fn conclude_run(
+        &self,
+        bucket: &Bucket,
+        wanted: &WantedBucket,
+        known: &Known,
+        end: End,
+    ) -> Option<BucketState> {
         self.doubts.record(wanted, &end);
-        Ok(match end {
+        match end {
             End::Done(mut status) => {
                 if known.creation == Creation::Late {
                     self.creates.forget(&wanted.namespace, &wanted.name);
@@ -185,7 +252,7 @@ impl BucketEffects {
                 }
                 None
             }
-        })
+        }
     }
 
     async fn warn_abandoned(&self, bucket: &Bucket, why: &str) {
@@ -290,6 +357,7 @@ impl Effects<BucketController> for BucketEffects {
     fn on_gone(&self, namespace: &str, name: &str) {
         self.creates.forget(namespace, name);
         self.doubts.forget(namespace, name);
+        self.emptier.memory.remove(namespace, name);
         self.usage_changed.remove(namespace, name);
         self.last_access.0.remove(namespace, name);
     }
@@ -299,7 +367,7 @@ impl Effects<BucketController> for BucketEffects {
 struct ObjectRecorder<'a> {
     effects: &'a BucketEffects,
     owner: &'a OwnerPatch,
-    bucket: &'a GarageBucket,
+    bucket: &'a Bucket,
     wanted: &'a WantedBucket,
     garage: Option<CanonicalEndpoint>,
 }
@@ -345,7 +413,22 @@ impl Recorder for ObjectRecorder<'_> {
         Ok(())
     }
     async fn persist_status_bucket_id(&self, id: &BucketId) -> Result<(), ReconcileError> {
-        let answer = self.owner.status(json!({ "bucketId": id.as_str() })).await;
+        if let Err(error) = self.effects.retentions.end_claims(self.bucket, id).await {
+            self.effects.rivals.release_id(self.bucket);
+            return Err(error);
+        }
+        self.write_id(id, json!({ "bucketId": id.as_str() })).await
+    }
+    async fn persist_created_bucket_id(&self, id: &BucketId) -> Result<(), ReconcileError> {
+        let record = format!("{}/{id}", self.wanted.uid);
+        self.write_id(id, json!({ "bucketId": id.as_str(), CREATION_RECORD: record }))
+            .await
+    }
+}
+
+impl ObjectRecorder<'_> {
+    async fn write_id(&self, id: &BucketId, fields: Value) -> Result<(), ReconcileError> {
+        let answer = self.owner.status(fields).await;
         // The id stays reserved if the write may have succeeded; the next run continues with it.
         if let Err(error) = &answer
             && !matches!(error.class, ErrorClass::Transient | ErrorClass::Timeout)

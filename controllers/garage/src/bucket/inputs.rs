@@ -115,6 +115,8 @@ pub struct Known {
     pub is_private: bool,
     /// The website belongs behind a login.
     pub has_login: bool,
+    /// The emptying of the bucket has begun.
+    pub is_emptying: bool,
     /// Another GarageBucket (`namespace/name`) that owns the bucket. This object then neither adopts, changes nor deletes it.
     pub claimed_by: Option<String>,
     /// Creations for this object that were not answered.

@@ -13,6 +13,9 @@ mod departure;
 mod doubts;
 mod drive;
 mod effects;
+mod emptying;
+mod emptying_consent;
+mod emptying_run;
 mod hazards;
 mod inputs;
 mod kept;
@@ -33,11 +36,13 @@ mod rules;
 mod status;
 mod step;
 mod values;
+mod way_back;
 
 pub(crate) use alias_moves::{on_alias_move, on_alias_release};
 pub use controller::BucketController;
 pub use drive::{DriveError, Recorder, drive};
 pub use effects::{BucketEffects, FINALIZER};
+pub(crate) use emptying::LocateS3;
 pub use inputs::{
     ALIASES_ANNOTATION, Creation, Deletion, Doubt, Known, RESERVATION_ANNOTATION, Size, Unsupported,
     WantedBucket, parse_aliases, website_documents,
@@ -54,6 +59,7 @@ pub use rules::{RULES_ANNOTATION, RuleRecord, RulesOutcome, WantedRules};
 pub use status::{Phase, QuotaState, StatusProjection, Usage};
 pub use step::{End, Refusal, RefusalReason};
 pub use values::{check_alias, reservation_alias};
+pub use way_back::OFFLINE;
 
 #[cfg(test)]
 mod tests;

@@ -2,7 +2,7 @@
 //!
 //! The annotations decide. Every bound bucket has [`ALIASES_ANNOTATION`], so only its absence shows a loss. A user may
 //! remove another one on purpose, except the mark of a private website. The reservation has a copy only until the bucket is
-//! bound, because the id then takes its place.
+//! bound, because `status.creationRecord` then implies it.
 
 use std::collections::BTreeMap;
 
@@ -11,18 +11,26 @@ use reconcile_kit::{Report, StatusField};
 
 use super::{
     ALIASES_ANNOTATION, KEPT_ANNOTATION, KeptSettings, Known, RESERVATION_ANNOTATION, RULES_ANNOTATION,
-    RuleRecord, inputs::recorded_id, parse_aliases,
+    RuleRecord,
+    emptying_run::{EMPTYING_ANNOTATION, is_marked},
+    inputs::recorded_id,
+    parse_aliases, reservation_alias,
 };
 use crate::facts::{
     Bucket,
     alias::is_reservation,
     bucket::RECORDS,
     protection::{LOGIN_ANNOTATION, PRIVATE_ANNOTATION, needs_login, needs_mark},
-    reference::{name_wanted_alias, non_empty},
+    reference::{name_of, namespace_of, non_empty},
 };
 
 /// The records of a bound bucket that are restored together.
-const KEYS: [&str; 3] = [ALIASES_ANNOTATION, KEPT_ANNOTATION, RULES_ANNOTATION];
+const KEYS: [&str; 4] = [
+    EMPTYING_ANNOTATION,
+    ALIASES_ANNOTATION,
+    KEPT_ANNOTATION,
+    RULES_ANNOTATION,
+];
 
 /// Values of annotations, by key.
 pub(super) type Records = BTreeMap<&'static str, String>;
@@ -36,13 +44,21 @@ pub(super) fn list_lost(bucket: &Bucket) -> Records {
         return Records::new();
     }
     let mut lost = select_lost(bucket, &KEYS);
-    // A single alias has no copy. The state machine records the wanted one by itself.
-    let wanted = name_wanted_alias(bucket);
+    if bucket.is_creator() && !bucket.annotations().contains_key(RESERVATION_ANNOTATION) {
+        let meta = &bucket.metadata;
+        let alias = reservation_alias(
+            namespace_of(meta),
+            name_of(meta),
+            meta.uid.as_deref().unwrap_or_default(),
+        );
+        lost.insert(RESERVATION_ANNOTATION, alias);
+    }
+    // A single alias has no copy, because the status shows it.
     let shown = bucket
         .status
         .as_ref()
         .and_then(|status| non_empty(&status.global_alias));
-    if let Some(old) = shown.filter(|shown| *shown != wanted && !is_reservation(shown)) {
+    if let Some(old) = shown.filter(|shown| !is_reservation(shown)) {
         lost.entry(ALIASES_ANNOTATION).or_insert_with(|| old.to_owned());
     }
     lost
@@ -64,6 +80,7 @@ impl Known {
         let known = Self {
             is_private: needs_mark(bucket),
             has_login: needs_login(bucket),
+            is_emptying: is_marked(bucket),
             ..Self::of(bucket)
         };
         known.with_lost(&list_lost(bucket))
@@ -93,6 +110,7 @@ impl Known {
                 ALIASES_ANNOTATION,
                 (self.aliases.len() > 1).then(|| self.aliases.join(",")),
             ),
+            (EMPTYING_ANNOTATION, self.is_emptying.then(|| "true".to_owned())),
             (KEPT_ANNOTATION, self.kept.to_annotation()),
             (RULES_ANNOTATION, self.rules.annotated.to_annotation()),
             (RESERVATION_ANNOTATION, reservation.cloned()),

@@ -151,11 +151,18 @@ pub fn report(bucket: &GarageBucket, state: &BucketState) -> Report {
         }
         BucketState::Kept(Refusal { reason, message, .. }) => {
             let retry = match reason {
+                RefusalReason::Emptying => Duration::from_secs(1),
                 RefusalReason::BucketNotEmpty => SHORT_RETRY,
                 RefusalReason::CreationUnanswered | RefusalReason::DeletionUnconfirmed => AFTER_GRACE,
                 _ => DRIFT,
             };
-            let outcome = waiting("bucket contents", retry);
+            let outcome = match reason {
+                RefusalReason::EmptyingFailed => Outcome::Failed {
+                    class: ErrorClass::Transient,
+                    retry: None,
+                },
+                _ => waiting("bucket contents", retry),
+            };
             report_not_ready(bucket, outcome, Some(Phase::Deleting), reason.as_str(), message)
         }
     }

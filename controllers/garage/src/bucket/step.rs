@@ -143,6 +143,10 @@ reconcile_kit::named_enum! {
         RulesNotKept,
         /// The bucket still holds objects.
         BucketNotEmpty,
+        /// The objects of the bucket are being deleted.
+        Emptying,
+        /// The objects of the bucket cannot be deleted now.
+        EmptyingFailed,
         /// A creation was not answered, and its bucket may still appear.
         CreationUnanswered,
         /// Garage must repeat an answer before it ends the deletion.

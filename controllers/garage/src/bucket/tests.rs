@@ -31,6 +31,7 @@ fn own() -> String {
 
 fn info(aliases: &[&str]) -> BucketInfo {
     BucketInfo {
+        unfinished_uploads: 0,
         id: id(ID),
         global_aliases: aliases.iter().map(|a| (*a).to_owned()).collect(),
         website_access: false,

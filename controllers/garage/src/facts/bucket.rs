@@ -26,6 +26,8 @@ use super::unknown_fields::{KnownFields, describe_problems, has_foreign_finalize
 pub(crate) const EXPOSED: &str = "WebsiteExposed";
 /// The field of the status that copies the records in the annotations.
 pub(crate) const RECORDS: &str = "records";
+/// The field of the status that holds `UID/ID` if the object created its bucket. A copy of the status proves nothing.
+pub(crate) const CREATION_RECORD: &str = "creationRecord";
 
 /// A GarageBucket with all fields that Routewright reads.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -35,6 +37,8 @@ pub struct Bucket {
     additions: Option<Box<Additions>>,
     /// `status.websiteExposure.url`
     url: Option<Box<str>>,
+    wants_emptying: bool,
+    is_creator: bool,
 }
 
 /// The parts of a bucket that [`GarageBucket`] drops.
@@ -77,6 +81,16 @@ impl Bucket {
         self.url.as_deref()
     }
 
+    /// Whether `spec.emptyOnDelete` is true.
+    pub(crate) fn wants_emptying(&self) -> bool {
+        self.wants_emptying
+    }
+
+    /// Whether [`CREATION_RECORD`] names this object and its present bucket.
+    pub(crate) fn is_creator(&self) -> bool {
+        self.is_creator
+    }
+
     fn decode(object: &Value) -> Result<Self, String> {
         let typed: GarageBucket = decode_part(object, "")?;
         let exposure: ExposureAdditions = decode_part(object, "/spec/websiteExposure")?;
@@ -110,11 +124,19 @@ impl Bucket {
             ignored: spec.and_then(describe_ignored),
         };
         Ok(Self {
+            wants_emptying: spec.and_then(|spec| spec.get("emptyOnDelete")?.as_bool()) == Some(true),
+            is_creator: check_creation_record(object, &typed.metadata) == Some(true),
             typed,
             additions: (additions != Additions::default()).then(|| Box::new(additions)),
             url: shown.url.map(String::into_boxed_str),
         })
     }
+}
+
+fn check_creation_record(object: &Value, metadata: &ObjectMeta) -> Option<bool> {
+    let status = object.get("status")?;
+    let (uid, id) = status.get(CREATION_RECORD)?.as_str()?.split_once('/')?;
+    Some(metadata.uid.as_deref()? == uid && status.get("bucketId")? == id)
 }
 
 /// Reads the object at a JSON pointer. An error names the field.

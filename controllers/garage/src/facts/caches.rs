@@ -12,7 +12,7 @@ use reconcile_kit::{
         ApiState, Coverage, Found, Handle, Problem, Scope, Selector, Undecodable, presence::PresenceSnapshot,
     },
 };
-use routewright_crds::{GROUP, GarageCluster};
+use routewright_crds::{GROUP, GarageBucket, GarageCluster};
 
 use super::{
     Bucket, Grant,
@@ -21,6 +21,7 @@ use super::{
     hostname_labels::NamespaceLimit,
     key::CachedKey,
     lookup::{Facts, FoundCluster, NotReady, Unseen},
+    reference::{cluster_of, namespace_of},
     remainder::{EVERY_NAME, Remainders},
     service::{CachedService, FoundService},
 };
@@ -136,6 +137,14 @@ impl Facts for Caches {
             // The caller has found the cluster, so this cache lags.
             _ => Err(NotReady(CLUSTERS.kind)),
         }
+    }
+
+    fn has_retained(&self, bucket: &GarageBucket, id: &str) -> bool {
+        let (namespace, name) = cluster_of(bucket);
+        let cluster = self.cluster_remainders.0.store().get(namespace, name);
+        cluster.is_some_and(|cluster| {
+            cluster.retained.find_namespace(id) == Some(namespace_of(&bucket.metadata))
+        })
     }
 
     fn amend_cluster_report(&self, cluster: &GarageCluster, report: Report) -> Report {

@@ -22,6 +22,8 @@ pub struct Guards {
     pub label_prefixes: Vec<String>,
     /// The kinds that an ExtensionRef may name, as `Kind.group`. If any limit is set, an empty list allows none.
     pub filter_kinds: Vec<String>,
+    /// `--allow-empty-on-delete`. It is no limit itself.
+    pub has_emptying_consent: bool,
 }
 
 /// No limits.
@@ -32,9 +34,27 @@ pub static UNLIMITED: Guards = Guards {
     httproute_annotation_prefixes: Vec::new(),
     label_prefixes: Vec::new(),
     filter_kinds: Vec::new(),
+    has_emptying_consent: false,
 };
 
 impl Guards {
+    /// Whether any limit for tenants is set.
+    pub fn is_limited(&self) -> bool {
+        let lists = [
+            &self.hostname_suffixes,
+            &self.ingress_annotation_prefixes,
+            &self.httproute_annotation_prefixes,
+            &self.label_prefixes,
+            &self.filter_kinds,
+        ];
+        self.requires_hostname_labels || lists.iter().any(|list| !list.is_empty())
+    }
+
+    /// Whether `spec.emptyOnDelete` takes effect. With it, the right to write GarageBuckets is enough to destroy objects.
+    pub fn allows_emptying(&self) -> bool {
+        self.has_emptying_consent || !self.is_limited()
+    }
+
     /// Whether this hostname may be exposed. By whole labels: `example.com` allows `www.example.com` and never
     /// `badexample.com`.
     pub fn allows_hostname(&self, host: &str) -> bool {
@@ -55,7 +75,7 @@ impl Guards {
 
     /// Whether a website may use a filter of this `Kind.group`. Such a filter can change the host, and so reach any bucket.
     pub fn allows_filter(&self, kind: &str) -> bool {
-        *self == UNLIMITED || self.filter_kinds.iter().any(|allowed| allowed == kind)
+        !self.is_limited() || self.filter_kinds.iter().any(|allowed| allowed == kind)
     }
 
     /// Returns the allowed prefixes of annotation keys; an empty list allows every key.
@@ -209,6 +229,15 @@ mod tests {
         }
         assert!(guards.allows_label("team/name") && !guards.allows_label("app.kubernetes.io/part-of"));
         assert!(UNLIMITED.allows_alias("www.bank.test") && UNLIMITED.allows_label("any/key"));
+    }
+
+    #[test]
+    fn the_consent_to_empty_buckets_limits_nothing() {
+        let consent = Guards {
+            has_emptying_consent: true,
+            ..Guards::default()
+        };
+        assert!(consent.allows_filter("Middleware.traefik.io"));
     }
 
     #[test]

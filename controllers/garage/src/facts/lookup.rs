@@ -4,7 +4,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use reconcile_kit::{ErrorClass, ReconcileError, Report};
-use routewright_crds::GarageCluster;
+use routewright_crds::{GarageBucket, GarageCluster};
 
 use super::{
     Grant,
@@ -26,6 +26,10 @@ pub trait Facts: Send + Sync + 'static {
     /// Whether the cluster's `spec.webApi.scheme` is `https`.
     fn serves_https(&self, _namespace: &str, _name: &str) -> Result<bool, NotReady> {
         Ok(false)
+    }
+    /// Whether the object's cluster records that the object's namespace has retained the bucket with this id.
+    fn has_retained(&self, _: &GarageBucket, _id: &str) -> bool {
+        false
     }
     /// Adds the ignored fields of a cluster to its report.
     fn amend_cluster_report(&self, _: &GarageCluster, report: Report) -> Report {

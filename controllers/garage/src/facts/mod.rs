@@ -21,6 +21,7 @@ pub(crate) mod protection;
 pub mod reference;
 pub(crate) mod remainder;
 pub(crate) mod restore;
+pub(crate) mod retained;
 pub(crate) mod service;
 pub(crate) mod triggers;
 mod unknown_fields;

@@ -49,7 +49,7 @@ pub(crate) fn find_missing_grant(
 pub(crate) fn may_adopt(bucket: &GarageBucket, id: &str, facts: &dyn Facts) -> Result<bool, NotReady> {
     let reference = build_grant_reference(bucket);
     let consents = |grant: &Grant| grant::covers_adoption(grant, reference, id);
-    Ok(find_missing_among(reference, facts, consents)?.is_none())
+    Ok(facts.has_retained(bucket, id) || find_missing_among(reference, facts, consents)?.is_none())
 }
 
 fn find_missing_among(

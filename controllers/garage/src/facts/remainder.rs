@@ -19,6 +19,7 @@ use serde_json::Value;
 use super::{
     key::CachedKey,
     reference::{name_of, namespace_of},
+    retained::RetainedSites,
     unknown_fields::{KnownFields, describe_problems, has_foreign_finalizer},
 };
 
@@ -119,6 +120,8 @@ pub(crate) struct Remainder<K> {
     pub is_https: bool,
     /// The entries of a key's Secret for URLs of the website.
     pub url_entries: Vec<UrlEntry>,
+    /// `status.retainedSites` of a cluster.
+    pub retained: RetainedSites,
     kind: PhantomData<K>,
 }
 
@@ -129,8 +132,14 @@ impl<'de, K: OpenKind> Deserialize<'de> for Remainder<K> {
             metadata: ObjectMeta,
             #[serde(default)]
             spec: Value,
+            #[serde(default)]
+            status: Value,
         }
-        let Untyped { metadata, spec } = Untyped::deserialize(deserializer)?;
+        let Untyped {
+            metadata,
+            spec,
+            status,
+        } = Untyped::deserialize(deserializer)?;
         let is_foreign = has_foreign_finalizer(&metadata);
         Ok(Self {
             metadata: ObjectMeta {
@@ -143,6 +152,7 @@ impl<'de, K: OpenKind> Deserialize<'de> for Remainder<K> {
             ignored: K::describe_ignored(&spec).filter(|_| !is_foreign),
             is_https: read_scheme(&spec).is_some_and(|scheme| scheme == "https"),
             url_entries: read_url_entries(&spec),
+            retained: RetainedSites::read(&status),
             kind: PhantomData,
         })
     }

@@ -94,6 +94,24 @@ pub(crate) fn follow_services(
     })
 }
 
+/// Lets a bucket that waits for an adoption follow `status.retainedSites` of its cluster.
+pub(crate) fn watch_retained<C: Controller<Object = Bucket>>(
+    builder: ControllerBuilder<C>,
+    caches: &Caches,
+) -> ControllerBuilder<C> {
+    let on_retained = builder.enqueue_affected(
+        |old: &Remainder<GarageCluster>, new| old.retained == new.retained,
+        |cluster, bucket| {
+            bucket
+                .spec
+                .bucket_id
+                .as_ref()
+                .is_some_and(|id| cluster.retained.find_namespace(id).is_some())
+        },
+    );
+    builder.listens(&caches.cluster_remainders.0, on_retained)
+}
+
 /// Returns the namespace whose labels changed, or `Some(None)` if those of any namespace may have changed.
 pub(crate) fn find_relabelled(change: &Change<PartialObjectMeta<Namespace>>) -> Option<Option<&str>> {
     match change {

@@ -25,7 +25,7 @@ const DEFAULT_S3_PORT: u16 = 3900;
 
 /// The values of a Secret apart from the credentials.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct S3Location {
+pub(crate) struct S3Location {
     pub endpoint: String,
     pub region: String,
     pub bucket: Option<String>,
@@ -34,7 +34,7 @@ pub(super) struct S3Location {
 }
 
 /// Finds the S3 API of `cluster`, whose Admin API is that of `target`.
-pub(super) fn locate_s3(
+pub(crate) fn locate_s3(
     cluster: &GarageCluster,
     target: &GarageCluster,
     cluster_domain: &str,

@@ -242,6 +242,9 @@ async fn a_bucket_that_takes_no_update_ends_in_one_clear_error() {
         async fn delete_bucket(&self, id: &BucketId) -> Result<(), AdminError> {
             self.0.delete_bucket(id).await
         }
+        async fn send_object_request(&self, request: ObjectRequest<'_>) -> Result<Vec<String>, AdminError> {
+            self.0.send_object_request(request).await
+        }
         async fn send_key_request(&self, request: &KeyRequest) -> Result<KeyAnswer, AdminError> {
             self.0.send_key_request(request).await
         }

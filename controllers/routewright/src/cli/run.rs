@@ -220,6 +220,10 @@ pub struct RunArgs {
     )]
     pub allowed_filter_kinds: Vec<String>,
 
+    /// Let spec.emptyOnDelete of a GarageBucket take effect although a limit for tenants is set.
+    #[arg(long, env = "ALLOW_EMPTY_ON_DELETE", value_name = "BOOL", action = ArgAction::Set, value_parser = parse_switch, num_args = 0..=1, default_value_t = false, default_missing_value = "true")]
+    pub allow_empty_on_delete: bool,
+
     /// Name of this Pod; its identity in the election and in events.
     #[arg(long, env = "POD_NAME", hide = true)]
     pub pod_name: Option<String>,
@@ -364,6 +368,7 @@ impl RunArgs {
                 "allowed-hostname-suffixes",
                 guards::hostname_suffixes(&self.allowed_hostname_suffixes),
             )?,
+            has_emptying_consent: self.allow_empty_on_delete,
             requires_hostname_labels: self.require_hostname_labels,
             ingress_annotation_prefixes: flag(
                 "allowed-ingress-annotation-prefixes",

@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use reqwest::Method;
 use routewright_garage::admin::{
     AdminClient, AdminError, AdminErrorClass, BucketId, BucketInfo, BucketUpdate, CALL_TIMEOUT,
-    ClusterHealth, Endpoint, GarageAdmin, KeyAnswer, KeyRequest,
+    ClusterHealth, Endpoint, GarageAdmin, KeyAnswer, KeyRequest, ObjectRequest,
 };
 use routewright_garage::bucket::{Deletion, DriveError, End, WantedBucket, drive, website_documents};
 use routewright_garage::connect_only::{HandlePhase, HandleReason, judge_probe};
@@ -76,6 +76,9 @@ impl GarageAdmin for Stalling<'_> {
     }
     async fn delete_bucket(&self, id: &BucketId) -> Result<(), AdminError> {
         self.stall(self.impatient.delete_bucket(id)).await
+    }
+    async fn send_object_request(&self, request: ObjectRequest<'_>) -> Result<Vec<String>, AdminError> {
+        self.stall(self.impatient.send_object_request(request)).await
     }
     async fn send_key_request(&self, request: &KeyRequest) -> Result<KeyAnswer, AdminError> {
         self.stall(self.impatient.send_key_request(request)).await

@@ -14,6 +14,7 @@
 mod calls;
 mod hosts;
 mod keys;
+mod objects;
 mod proxy;
 mod rules;
 mod sweep;

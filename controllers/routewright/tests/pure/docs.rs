@@ -87,12 +87,16 @@ fn every_call_of_the_admin_api_is_in_the_table_of_scopes() {
     use routewright_garage::admin::Call;
     let text = page("docs/src/reference/garage.md");
     let table = between(&text, "<!-- calls:begin -->\n", "<!-- calls:end -->");
-    let rows = Call::ALL.map(|call| format!("| `{call}` | {} |\n", call.purpose()));
+    let calls = Call::ALL.into_iter().filter(|call| !call.is_s3());
+    let rows: Vec<_> = calls
+        .clone()
+        .map(|call| format!("| `{call}` | {} |\n", call.purpose()))
+        .collect();
     assert_eq!(
         table,
         format!("| call | needed for |\n|---|---|\n{}", rows.concat())
     );
-    let scope = Call::ALL.map(Call::as_str).join(",");
+    let scope = calls.map(Call::as_str).collect::<Vec<_>>().join(",");
     let guide = page("docs/src/how-to/buckets-and-credentials.md");
     assert!(guide.contains(&format!("--scope {scope}\n")), "{scope}");
 }

@@ -15,7 +15,7 @@ use crate::{
 
 impl KeyAuthor {
     /// Gives the Garage several nodes in two of three histories.
-    pub(super) fn add_nodes(&mut self) {
+    pub(crate) fn add_nodes(&mut self) {
         if self.random.chance(2, 3) {
             let (lag, seed) = (*self.random.pick(&[40, 500, 3_000]), self.random.number());
             self.add_within(1, Action::Accident(Accident::Nodes { lag, seed }));

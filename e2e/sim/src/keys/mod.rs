@@ -14,6 +14,7 @@ use routewright_garage::admin::{
 use serde_json::{Value, json};
 use tracing::subscriber::DefaultGuard;
 
+pub(crate) use self::steps::{KeyAuthor, build_grant, build_object, create};
 pub use self::{
     accidents::{Accident, Accidents, end_accident},
     end_state::judge_end,

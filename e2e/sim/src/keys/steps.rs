@@ -81,11 +81,11 @@ pub fn write(seed: u64) -> History {
     }
 }
 
-pub(super) fn create(object: Value) -> Action {
+pub(crate) fn create(object: Value) -> Action {
     Action::Create { user: "user", object }
 }
 
-pub(super) fn build_object(kind: &str, (namespace, name): (&str, &str), mut spec: Value) -> Value {
+pub(crate) fn build_object(kind: &str, (namespace, name): (&str, &str), mut spec: Value) -> Value {
     if kind != "GarageReferenceGrant" {
         spec["clusterRef"] = json!({"name": "garage", "namespace": "web"});
     }
@@ -96,7 +96,7 @@ pub(super) fn build_object(kind: &str, (namespace, name): (&str, &str), mut spec
            "metadata": {"namespace": namespace, "name": name}, "spec": spec})
 }
 
-pub(super) fn build_grant((namespace, from, to): (&str, &str, &str)) -> Value {
+pub(crate) fn build_grant((namespace, from, to): (&str, &str, &str)) -> Value {
     let other = if namespace == "web" { "evil" } else { "web" };
     let spec = json!({"from": [{"kind": from, "namespace": other}], "to": [{"kind": to}]});
     build_object(
@@ -106,13 +106,13 @@ pub(super) fn build_grant((namespace, from, to): (&str, &str, &str)) -> Value {
     )
 }
 
-pub(super) struct KeyAuthor {
-    pub(super) random: Random,
-    pub(super) steps: Vec<Step>,
+pub(crate) struct KeyAuthor {
+    pub(crate) random: Random,
+    pub(crate) steps: Vec<Step>,
 }
 
 impl KeyAuthor {
-    pub(super) fn add_within(&mut self, millis: u64, action: Action) {
+    pub(crate) fn add_within(&mut self, millis: u64, action: Action) {
         let after = Duration::from_millis(self.random.between(1, millis + 1));
         self.steps.push(Step { after, action });
     }
@@ -224,7 +224,7 @@ impl KeyAuthor {
         }
     }
 
-    fn add_trouble(&mut self) {
+    pub(crate) fn add_trouble(&mut self) {
         let random = &mut self.random;
         let (who, seconds, how) = ((0, LEADER), random.between(5, 90), history::how(random));
         let resource = *random.pick(&RESOURCES);

@@ -207,7 +207,7 @@ pub(crate) fn holder<'a>(bucket: &GarageBucket, others: &'a [Arc<Bucket>]) -> Op
 }
 
 /// Whether the bucket stays when the object is deleted.
-fn retains(bucket: &GarageBucket) -> bool {
+pub(crate) fn retains(bucket: &GarageBucket) -> bool {
     !matches!(bucket.spec.deletion_policy, None | Some(DeletionPolicy::Delete))
 }
 

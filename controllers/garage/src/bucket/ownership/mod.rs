@@ -5,4 +5,5 @@
 mod claims;
 mod rivals;
 
+pub(super) use claims::retains;
 pub(crate) use rivals::Rivals;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use kube::ResourceExt;
+use kube::{ResourceExt, core::ObjectMeta};
 use reconcile_kit::{
     Object,
     cache::{Handle, Listener},
@@ -16,7 +16,12 @@ use crate::{
     admin::{BucketId, CanonicalEndpoint, Endpoint},
     bucket::{RefusalReason, inputs::recorded_id},
     connect_only::{HandleReason, HandleSpec, admin_access::admin_spec, follow},
-    facts::{Bucket, Facts, FoundCluster, caches::Caches, cluster::check_available, reference::cluster_of},
+    facts::{
+        Bucket, Facts, FoundCluster,
+        caches::Caches,
+        cluster::check_available,
+        reference::{cluster_of, name_of, namespace_of},
+    },
 };
 
 /// Finds the owner of a bucket in caches and memory. Clones share both.
@@ -145,17 +150,27 @@ impl Rivals {
             false => Verification::Unsettled,
         };
         match (
-            self.locate_garage(bucket, Verification::Refuted),
-            self.locate_garage(other, enough),
+            self.locate_garage(cluster_of(bucket), Verification::Refuted),
+            self.locate_garage(cluster_of(other), enough),
         ) {
             (Some(own), Some(other)) => own == other,
             _ => false,
         }
     }
 
-    /// Returns the Admin API of a bucket's cluster, if the cluster's verification reaches `enough`.
-    fn locate_garage(&self, bucket: &GarageBucket, enough: Verification) -> Option<CanonicalEndpoint> {
-        let (namespace, name) = cluster_of(bucket);
+    /// Whether the bucket's cluster and this cluster lead to the same Admin API.
+    pub(crate) fn uses_garage_of(&self, bucket: &GarageBucket, cluster: &ObjectMeta) -> bool {
+        let own = self.locate_garage(cluster_of(bucket), Verification::Refuted);
+        own.is_some()
+            && own == self.locate_garage((namespace_of(cluster), name_of(cluster)), Verification::Refuted)
+    }
+
+    /// Returns the Admin API of a cluster, if the cluster's verification reaches `enough`.
+    fn locate_garage(
+        &self,
+        (namespace, name): (&str, &str),
+        enough: Verification,
+    ) -> Option<CanonicalEndpoint> {
         let FoundCluster::Found(cluster) = self.facts.cluster(namespace, name).ok()? else {
             return None;
         };

@@ -58,7 +58,7 @@ pub(super) fn walk_bucket<'a>(chain: &mut Chain<'a>, bucket: &'a Value) {
     }
     match (exposed.is_empty(), is_created) {
         (true, _) if !bucket.at("metadata.deletionTimestamp").is_null() => {
-            return chain.push(Link::ok(subject, "ended, because the bucket is being deleted"));
+            return chain.push(Link::ok(subject, "offline, because the bucket is being deleted"));
         }
         (true, false) => return,
         (true, true) => chain.add_unreported(

@@ -1,6 +1,7 @@
 //! The next step for every reason of a condition or a Warning event. Data only: the chains decide which step comes first.
 
 use routewright_crds::RECONCILE_ANNOTATION;
+use routewright_garage::bucket::OFFLINE;
 use serde_json::Value;
 
 use super::link::Link;
@@ -69,8 +70,11 @@ const BUCKET_STEPS: &[StepRow] = &[
     ("KeyNotFound", "", Edit, "Create the GarageKey that the message names, or correct its entry."),
     ("KeyNotReady", "", Plain, "Make the GarageKey that the message names ready."),
     ("LocalAliasTaken", "", Edit, "Choose another alias in spec.localAliases, or remove the alias from the other bucket."),
+    ("Emptying", "", Plain, "Wait: Routewright deletes the objects, and then the bucket."),
+    ("EmptyingFailed", "", Plain, "Remove the cause that the message names. Routewright retries."),
+    ("BucketNotEmpty", OFFLINE, Patch(RETAIN), "To bring the website back, set spec.deletionPolicy: Retain, and then apply its manifest with the spec.bucketId of the message. To end it, empty the bucket."),
     ("BucketNotEmpty", "", Patch(RETAIN), "Empty the bucket, or keep it in Garage with spec.deletionPolicy: Retain."),
-    ("CreationUnanswered", "", Plain, "Wait a minute: Routewright looks for the bucket once more and then finishes the deletion."),
+    ("CreationUnanswered", "", Plain, "Wait a minute: Routewright looks for the bucket or key once more and then finishes the deletion."),
     ("DeletionUnconfirmed", "", Plain, "Wait a minute. If the object stays, restore the quorum of Garage's nodes, or set spec.deletionPolicy: Retain."),
     ("GarageUnavailable", "", Symptom, "Check that Garage runs and that the operator can reach its Admin API. Routewright retries."),
     ("WaitingForAlias", "", Symptom, "Wait until the bucket controller records status.globalAlias."),
@@ -321,6 +325,8 @@ const EVENT_STEPS: &[StepRow] = &[
     ("CleanupBlocked", "nothing can be removed", Plain, "Restore the OperatorContext and its Secret."),
     ("CleanupBlocked", "", Plain, "Restore the OperatorContext and its Secret. To give up the APIs, remove the route's annotation routewright.dev/tyk-apis."),
     ("DeletionHeld", "", Patch(RETAIN), "Let the operator see the GarageCluster, or keep the bucket with spec.deletionPolicy: Retain."),
+    ("SiteOffline", "", Symptom, "To bring the website back, follow the steps of the message."),
+    ("EmptyOnDeleteIgnored", "", Plain, "Follow the message, or remove spec.emptyOnDelete."),
     ("UnknownField", "", Edit, "Correct or remove the field that the message names."),
     ("StatusOwnedByAnother", "", Plain, "Let only one operator write this status."),
     ("StatusContested", "", Plain, "Let only one installation watch this object."),
@@ -451,6 +457,14 @@ mod tests {
         assert_eq!(step(EVENT, "DeletionFailed", hung), HUNG_POD);
         let missing = "spec.rules[0].filters[0].requestMirror.backendRef: Service a/b does not exist";
         assert!(step("HTTPRoute", "BackendNotFound", missing).contains("mirror"));
+    }
+
+    #[test]
+    fn a_deleted_website_gets_the_way_back_before_the_advice_to_empty_it() {
+        let message = format!("the bucket still holds objects. {OFFLINE}");
+        let (.., action, step) = find_row("GarageBucket", "BucketNotEmpty", &message).unwrap();
+        assert_eq!(*action, Patch(RETAIN));
+        assert!(step.starts_with("To bring the website back"), "{step}");
     }
 
     #[test]

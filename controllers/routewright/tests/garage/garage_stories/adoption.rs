@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::world::*;
 use crate::support::*;
 
-fn grant(name: &str, namespace: &str, to: Value) -> Value {
+pub(super) fn grant(name: &str, namespace: &str, to: Value) -> Value {
     json!({
         "apiVersion": "garage.rajsingh.info/v1beta1", "kind": "GarageReferenceGrant",
         "metadata": {"namespace": "web", "name": name},

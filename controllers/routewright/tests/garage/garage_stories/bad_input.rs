@@ -81,7 +81,7 @@ use Again::{Backoff, Every, Once};
 
 const CLUSTER: &str = "GarageCluster web/garage: ";
 
-const BUCKETS: [Row; 26] = [
+const BUCKETS: [Row; 28] = [
     row(
         "`spec.clusterRef.kubeConfigSecretRef` is set",
         "InvalidSpec",
@@ -263,6 +263,20 @@ const BUCKETS: [Row; 26] = [
         "Deleting",
         Once(35),
         "status.bucketId: ",
+    ),
+    row(
+        "deleted with `emptyOnDelete`, and the token may not create keys",
+        "EmptyingFailed",
+        "Deleting",
+        Backoff,
+        "spec.emptyOnDelete: Garage Admin API ",
+    ),
+    row(
+        "deleted with `emptyOnDelete`, and `s3ApiEndpoint` is no URL",
+        "EmptyingFailed",
+        "Deleting",
+        Backoff,
+        "spec.emptyOnDelete: the GarageCluster names no",
     ),
 ];
 
@@ -484,6 +498,18 @@ async fn bucket_with(fault: &str) -> (World, Story) {
             delete(&story);
         }
         "deleted, and the creation was not answered" => delete(&story),
+        _ if fault.starts_with("deleted with `emptyOnDelete`") => {
+            story.edit(json!({"spec": {"emptyOnDelete": true}}));
+            story.settle().await;
+            super::emptying::fill(&world).await;
+            world.lacks(&[Call::ListKeys, Call::CreateKey]);
+            if fault.ends_with("no URL") {
+                let change = json!({"spec": {"connectTo": {"s3ApiEndpoint": "http://no url"}}});
+                story.server.edit("GarageCluster", "web", "garage", change);
+                story.settle().await;
+            }
+            delete(&story);
+        }
         _ => {}
     }
     (world, story)

@@ -60,6 +60,7 @@ async fn a_bucket_is_made_in_two_phases_and_then_costs_one_look_in_five_minutes(
         shown,
         json!({
             "bucketId": bucket.id.as_str(), "globalAlias": "blog", "phase": "Ready", "observedGeneration": 1,
+            "creationRecord": format!("{}/{}", story.bucket()["metadata"]["uid"].as_str().unwrap(), bucket.id),
             "createdAt": "2026-01-01T00:00:00Z", "size": "0 B",
             "websiteEnabled": true, "websiteUrl": "http://blog.site.test",
             "websiteConfig": {"indexDocument": "index.html"},

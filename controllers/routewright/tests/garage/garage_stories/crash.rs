@@ -60,6 +60,8 @@ async fn end(story: &Story, world: &World) -> Value {
         .list("GarageBucket", "")
         .into_iter()
         .map(|mut object| {
+            let uid = object["metadata"]["uid"].as_str().unwrap();
+            object = serde_json::from_str(&object.to_string().replace(uid, "UID")).unwrap();
             let metadata = object["metadata"].as_object_mut().unwrap();
             for field in [
                 "uid",

@@ -151,7 +151,10 @@ async fn a_deleted_site_goes_offline_while_its_objects_hold_the_deletion() {
             ready(&story)
         );
         assert_eq!((count(&story), story.says().as_str()), (0, "–"));
-        assert_eq!(writes(story.restart(&exposing()).await), NOTHING);
+        assert_eq!(
+            writes(story.restart(&exposing()).await),
+            ["EVENT Warning SiteOffline"]
+        );
     }
 }
 
@@ -195,4 +198,55 @@ async fn the_child_of_a_lost_bucket_goes_even_if_the_spec_names_both_kinds() {
             story.says()
         );
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_alias_passes_on_at_once_unless_a_late_proxy_would_serve_its_heir_wrongly() {
+    let mut login = by_ingress();
+    login["ingress"]["annotations"] = json!({"example.org/login": "staff"});
+    for (mut exposure, is_first, seconds) in [
+        (by_ingress(), true, 0..5),
+        (by_ingress(), false, 0..5),
+        (login, true, 30..38),
+        (by_route(), true, 30..38),
+    ] {
+        let world = World::new();
+        let mut story = expose(&world, by_ingress(), "blog.site.test").await;
+        exposure["backendRef"] = json!({"name": "garage", "port": 3902});
+        let mut heir = blog_with(json!({"globalAlias": "blog", "websiteExposure": exposure}));
+        heir["metadata"]["name"] = json!("heir");
+        if is_first {
+            put(&story.server, heir.clone());
+        }
+        after(&mut story, 60).await;
+        story.edit(json!({"spec": {"globalAlias": "weblog", "websiteExposure": {"hostnames": null}}}));
+        if !is_first {
+            after(&mut story, 5).await;
+            put(&story.server, heir);
+        }
+        let begun = tokio::time::Instant::now();
+        eventually(&story.server, "the heir", || {
+            ready_of(story.server.get("GarageBucket", "web", "heir").as_ref())
+                .starts_with("True/")
+                .then_some(())
+        })
+        .await;
+        assert!(
+            seconds.contains(&begun.elapsed().as_secs()),
+            "{exposure}: {:?}",
+            begun.elapsed()
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deletion_hands_over_an_old_alias_even_if_another_finalizer_keeps_the_object() {
+    let world = World::new();
+    let mut story = expose(&world, by_ingress(), "blog.site.test").await;
+    rename(&mut story, "weblog").await;
+    assert!(add_stranger(&mut story).await.starts_with("False/AliasTaken"));
+    story.edit(json!({"metadata": {"finalizers": ["routewright.dev/garage-bucket", "example.org/hold"]}}));
+    delete(&story);
+    after(&mut story, 2).await;
+    assert_eq!(world.buckets().await, [["blog"]]);
 }

@@ -1,6 +1,6 @@
 //! Stories of a real site in Garage: its routing rules and fallback, its settings at an adoption, and its gauges.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, path::Path};
 
 use routewright::app::Options;
 use routewright_garage::{
@@ -11,7 +11,10 @@ use routewright_garage::{
 use serde_json::{Value, json};
 
 use super::world::*;
-use crate::support::*;
+use crate::{
+    key_objects::{key_flags, key_in, published, rotation_request},
+    support::*,
+};
 
 fn moved() -> Value {
     json!({"Condition": {"KeyPrefixEquals": "old"}, "Redirect": {"HttpRedirectCode": 301, "ReplaceKeyWith": "new.html"}})
@@ -320,6 +323,58 @@ async fn start_with_routes(world: &World, site: Value) -> Story {
     Story::beside(server, &route_flags(), Some(world.access())).await
 }
 
+#[rustfmt::skip]
+const STATELESS: &[&str] = &[
+    // Users write these.
+    "restore-buckets", "restore-keys", "rotate",
+    // Each reconcile restores the finalizers, and the marks of children.
+    "garage-bucket", "garage-key", "bucket", "applied-generation",
+];
+
+/// Collects the string literals of the product that are names under one of its prefixes.
+fn collect_names(path: &Path, names: &mut BTreeSet<String>) {
+    if let Ok(entries) = path.read_dir() {
+        return entries.for_each(|entry| collect_names(&entry.unwrap().path(), names));
+    }
+    if path.extension().is_none_or(|extension| extension != "rs")
+        || path.to_string_lossy().ends_with("tests.rs")
+    {
+        return;
+    }
+    let source = std::fs::read_to_string(path)
+        .unwrap()
+        .replace("{PREFIX}/", "routewright.dev/");
+    for text in source.split('"') {
+        if let Some(("routewright.dev" | "garage.rajsingh.info", name)) = text.split_once('/')
+            && !name.is_empty()
+            && !name.starts_with("v1")
+            && !name.contains(' ')
+        {
+            names.insert(text.to_owned());
+        }
+    }
+}
+
+/// A key has its whole state in its status, also during a rotation.
+async fn assert_key_needs_no_annotation() {
+    let (world, key) = (World::new(), key_in("web", json!({})));
+    let mut story = world.story([token(TOKEN), handle(), key.clone()]).await;
+    story.restart(&key_flags()).await;
+    let request = rotation_request("now");
+    story.server.edit("GarageKey", "web", "app", request.clone());
+    story.settle().await;
+    let rotated = story.server.get("GarageKey", "web", "app").unwrap();
+    assert_eq!(
+        rotated["metadata"]["annotations"],
+        request["metadata"]["annotations"]
+    );
+    let before = (published(&story.server, "web"), world.garage.all_keys());
+    assert_eq!(before.1.len(), 2);
+    replace(&mut story, &key).await;
+    story.restart(&key_flags()).await;
+    assert_eq!((published(&story.server, "web"), world.garage.all_keys()), before);
+}
+
 /// Lists the annotations of buckets that the manual calls stored data.
 fn list_stored_annotations() -> BTreeSet<String> {
     let path = concat!(
@@ -358,9 +413,18 @@ async fn every_annotation_with_state_survives_a_replace() {
         site["spec"]["globalAlias"] = json!("manual");
         edit_spec(&mut old, json!({"globalAlias": "manual"})).await;
 
+        // And a bound bucket whose emptying has begun. Without the finalizer, a replace would end that object.
+        let (last_world, mut preview) = (World::new(), super::emptying::preview());
+        preview["metadata"]["finalizers"] = json!([routewright_garage::bucket::FINALIZER]);
+        let last = start_with_routes(&last_world, preview.clone()).await;
+        super::emptying::fill(&last_world).await;
+        last_world.lacks(&[Call::CreateKey]);
+        delete(&last);
+
         let mut seen = BTreeSet::new();
         for (world, mut story, object) in [
             (new_world, new, blog()),
+            (last_world, last, preview),
             (old_world, old, with_route(site, false)),
         ] {
             after(&mut story, 400).await;
@@ -375,7 +439,8 @@ async fn every_annotation_with_state_survives_a_replace() {
             if !is_running {
                 story.restart(&route_flags()).await;
             }
-            // Then they return
+            // Then they return, when the back-off of the failing object is over
+            after(&mut story, 40).await;
             assert_eq!(
                 story.bucket()["metadata"]["annotations"],
                 annotations,
@@ -384,6 +449,20 @@ async fn every_annotation_with_state_survives_a_replace() {
         }
         assert_eq!(seen, list_stored_annotations());
     }
+
+    // Each other name in the sources is known to hold no state of a bucket or key.
+    let mut named = BTreeSet::new();
+    collect_names(
+        &Path::new(env!("CARGO_MANIFEST_DIR")).join("../garage/src"),
+        &mut named,
+    );
+    named.retain(|name| !STATELESS.contains(&name.split_once('/').unwrap().1));
+    assert_eq!(
+        named,
+        list_stored_annotations(),
+        "add the name to the stored formats and to this test, or to STATELESS"
+    );
+    assert_key_needs_no_annotation().await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -13,7 +13,7 @@ pub(crate) use routewright_fixtures::garage_objects::{blog, blog_with, handle};
 use routewright_garage::{
     admin::{
         AdminError, AdminErrorClass, BucketId, BucketInfo, BucketUpdate, Call, ClusterHealth, Endpoint,
-        GarageAdmin, KeyAnswer, KeyRequest,
+        GarageAdmin, KeyAnswer, KeyRequest, ObjectRequest,
     },
     admin_access::{Access, HttpAccess},
     testing::{FAKE_ENDPOINT, FakeGarage, GarageWorld},
@@ -293,6 +293,10 @@ impl GarageAdmin for Client {
     }
     async fn delete_bucket(&self, id: &BucketId) -> Result<(), AdminError> {
         self.call(Call::DeleteBucket, self.world.garage.delete_bucket(id))
+            .await
+    }
+    async fn send_object_request(&self, request: ObjectRequest<'_>) -> Result<Vec<String>, AdminError> {
+        self.call(request.call(), self.world.garage.send_object_request(request))
             .await
     }
     async fn send_key_request(&self, request: &KeyRequest) -> Result<KeyAnswer, AdminError> {

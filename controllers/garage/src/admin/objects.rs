@@ -1,0 +1,207 @@
+//! The requests that empty a bucket, and their transport to the S3 API. No error quotes a URL or the name of an object: the
+//! URLs are signed.
+
+use std::{iter::empty, time::Duration};
+
+use jiff::Timestamp;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use reconcile_kit::http::{BodyError, LimitedBody, describe_error};
+use reqwest::{RequestBuilder, StatusCode};
+use rusty_s3::{
+    Method, S3Action as _, UrlStyle,
+    actions::{DeleteObjectsResponse, ListObjectsV2, ObjectIdentifier},
+    signing::sign,
+};
+
+use super::{AdminError, AdminErrorClass, AdminHttp, BucketId, Call, Credentials, Endpoint};
+
+/// The most names in one answer. Garage deletes them in turn, within the time of one call.
+pub(crate) const PAGE: usize = 250;
+/// The life of a signature. It covers clocks that differ.
+const VALIDITY: Duration = Duration::from_secs(15 * 60);
+/// With encoded slashes, no client or proxy resolves the `..` in a name.
+const ENCODED: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'-')
+    .remove(b'.')
+    .remove(b'_')
+    .remove(b'~');
+/// The error codes that are quoted. A tenant chooses the endpoint, and must not read another server's answers.
+const CODES: [&str; 4] = [
+    "AccessDenied",
+    "AuthorizationHeaderMalformed",
+    "InvalidRequest",
+    "NoSuchBucket",
+];
+
+/// The S3 API of a Garage.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct S3Api {
+    /// Its URL.
+    pub endpoint: Endpoint,
+    /// The region in signatures.
+    pub region: String,
+}
+
+/// One bucket, as one key reaches it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct S3Bucket {
+    /// The API that serves the bucket.
+    pub api: S3Api,
+    /// The key that signs.
+    pub credentials: Credentials,
+    /// The key's local alias of the bucket.
+    pub alias: &'static str,
+}
+
+/// One call about the contents of a bucket.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ObjectRequest<'a> {
+    /// Lists one page of the names after the given one. Only this request has names in its answer.
+    List(&'a S3Bucket, Option<&'a str>),
+    /// Deletes the objects with these names.
+    Delete(&'a S3Bucket, &'a [String]),
+    /// Aborts all unfinished uploads. Garage deletes a bucket in spite of them, and keeps their parts.
+    AbortUploads(&'a BucketId),
+}
+
+impl ObjectRequest<'_> {
+    /// Returns the name of the call.
+    #[must_use]
+    pub fn call(self) -> Call {
+        match self {
+            Self::List(..) => Call::ListObjectsV2,
+            Self::Delete(..) => Call::DeleteObjects,
+            Self::AbortUploads(_) => Call::CleanupIncompleteUploads,
+        }
+    }
+}
+
+/// One call to the S3 API.
+pub(super) struct S3Call<'a> {
+    http: &'a AdminHttp,
+    call: Call,
+    endpoint: &'a Endpoint,
+    bucket: rusty_s3::Bucket,
+    key: rusty_s3::Credentials,
+    deadline: tokio::time::Instant,
+}
+
+impl<'a> S3Call<'a> {
+    pub(super) fn new(http: &'a AdminHttp, call: Call, target: &'a S3Bucket) -> Result<Self, AdminError> {
+        let S3Api { endpoint, region } = &target.api;
+        let Credentials { id, secret } = &target.credentials;
+        let bucket = rusty_s3::Bucket::new(endpoint.0.clone(), UrlStyle::Path, target.alias, region.clone())
+            .map_err(|error| AdminError::new(AdminErrorClass::Invalid, call, endpoint, &error.to_string()))?;
+        Ok(Self {
+            http,
+            call,
+            endpoint,
+            bucket,
+            key: rusty_s3::Credentials::new(id.as_str(), secret.expose()),
+            deadline: tokio::time::Instant::now() + http.timeout,
+        })
+    }
+
+    pub(super) async fn list(&self, after: Option<&str>) -> Result<Vec<String>, AdminError> {
+        let mut action = self.bucket.list_objects_v2(Some(&self.key));
+        action.with_max_keys(PAGE);
+        if let Some(name) = after {
+            action.with_start_after(name);
+        }
+        let answer = self.send(self.http.client.get(action.sign(VALIDITY))).await?;
+        let page = ListObjectsV2::parse_response(&answer).map_err(|_| self.reject_answer())?;
+        Ok(page.contents.into_iter().map(|object| object.key).collect())
+    }
+
+    pub(super) async fn delete(&self, names: &[String]) -> Result<(), AdminError> {
+        let mut batch = Vec::new();
+        for name in names {
+            if fits_xml(name) {
+                batch.push(ObjectIdentifier::new(name.clone()));
+            } else {
+                self.delete_by_url(name).await?;
+            }
+        }
+        if batch.is_empty() {
+            return Ok(());
+        }
+        let mut action = self.bucket.delete_objects(Some(&self.key), batch.iter());
+        action.set_quiet(true);
+        let request = self.http.client.post(action.sign(VALIDITY));
+        let (body, digest) = action.body_with_md5();
+        let answer = self
+            .send(request.header("content-md5", digest).body(body))
+            .await?;
+        let result = DeleteObjectsResponse::parse(&answer).map_err(|_| self.reject_answer())?;
+        if result.errors.iter().any(|error| error.code != "NoSuchKey") {
+            return Err(self.build_error(
+                AdminErrorClass::Unavailable,
+                "Garage could not delete some objects",
+            ));
+        }
+        Ok(())
+    }
+
+    async fn delete_by_url(&self, name: &str) -> Result<(), AdminError> {
+        let mut url = self.bucket.base_url().clone();
+        url.set_path(&format!("{}{}", url.path(), utf8_percent_encode(name, ENCODED)));
+        let url = sign(
+            &Timestamp::now(),
+            Method::Delete,
+            url,
+            self.key.key(),
+            self.key.secret(),
+            None,
+            self.bucket.region(),
+            VALIDITY.as_secs(),
+            empty(),
+            empty(),
+        );
+        self.send(self.http.client.delete(url)).await.map(drop)
+    }
+
+    async fn send(&self, request: RequestBuilder) -> Result<String, AdminError> {
+        let answer = tokio::time::timeout_at(self.deadline, self.exchange(request)).await;
+        answer.unwrap_or_else(|_| Err(self.build_error(AdminErrorClass::Timeout, "no whole answer in time")))
+    }
+
+    async fn exchange(&self, request: RequestBuilder) -> Result<String, AdminError> {
+        let response = request
+            .send()
+            .await
+            .map_err(|error| self.build_transport_error(error))?;
+        let status = response.status();
+        let text = match LimitedBody::new(response, self.http.body_cap).read_all().await {
+            Ok(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
+            Err(BodyError::Transport(error)) => return Err(self.build_transport_error(error)),
+            Err(too_large) => return Err(self.build_error(AdminErrorClass::TooLarge, &too_large.to_string())),
+        };
+        let class = match status {
+            _ if status.is_success() => return Ok(text),
+            StatusCode::FORBIDDEN | StatusCode::NOT_FOUND => AdminErrorClass::Unauthorized,
+            _ if status.is_server_error() => AdminErrorClass::Unavailable,
+            _ => AdminErrorClass::Invalid,
+        };
+        let code = CODES
+            .into_iter()
+            .find(|code| text.contains(&format!("<Code>{code}</Code>")));
+        Err(self.build_error(class, format!("{status} {}", code.unwrap_or_default()).trim_end()))
+    }
+
+    fn reject_answer(&self) -> AdminError {
+        self.build_error(AdminErrorClass::Garbage, "the answer is not that of an S3 API")
+    }
+
+    fn build_transport_error(&self, error: reqwest::Error) -> AdminError {
+        self.build_error(AdminErrorClass::Connect, &describe_error(&error.without_url()))
+    }
+
+    fn build_error(&self, class: AdminErrorClass, detail: &str) -> AdminError {
+        AdminError::new(class, self.call, self.endpoint, detail)
+    }
+}
+
+/// Whether every XML parser returns the name unchanged.
+fn fits_xml(name: &str) -> bool {
+    name.trim() == name && !name.contains(|c: char| c.is_control() || matches!(c, '\u{fffe}' | '\u{ffff}'))
+}

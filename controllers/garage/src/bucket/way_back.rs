@@ -1,0 +1,143 @@
+//! Tells the owner of a deleted website how to bring it back, and records the consent that a tenant needs for that.
+
+use std::sync::Arc;
+
+use kube::{
+    Api, Client, Resource as _,
+    api::{Patch, PatchParams},
+};
+use reconcile_kit::{ErrorClass, ReconcileError, Report};
+use routewright_crds::GarageCluster;
+use serde_json::{Map, Value, json};
+
+use super::{
+    BlockReason, CONTRACT, RefusalReason, UNAVAILABLE_REASON, inputs::recorded_id, ownership::Rivals,
+};
+use crate::{
+    admin::BucketId,
+    facts::{
+        Bucket,
+        caches::Caches,
+        reference::{cluster_of, name_of, namespace_of},
+        remainder::Remainder,
+        retained::{RETAINED_SITES, RetainedSites},
+    },
+};
+
+/// The reason of the Warning event.
+pub(super) const SITE_OFFLINE: &str = "SiteOffline";
+/// The start of the steps.
+pub const OFFLINE: &str = "The website is offline, and its bucket stays in Garage. To bring it back";
+
+/// Returns the bucket of a deleted object with an exposure.
+fn find_ended_site(bucket: &Bucket) -> Option<&str> {
+    bucket.metadata.deletion_timestamp.as_ref()?;
+    bucket.spec.website_exposure.as_ref()?;
+    recorded_id(bucket)
+}
+
+/// Adds the steps to the report of a deletion that waits with its pages. The condition has them too, because events expire.
+pub(super) fn add_steps(mut report: Report, bucket: &Bucket) -> Report {
+    let (Some(id), Some(ready)) = (find_ended_site(bucket), report.conditions.first_mut()) else {
+        return report;
+    };
+    let is_outage =
+        ready.reason == BlockReason::ClusterNotReady.as_str() || ready.reason == UNAVAILABLE_REASON;
+    let keeps_pages =
+        ready.reason == RefusalReason::BucketNotEmpty.as_str() || (is_outage && !bucket.wants_emptying());
+    if !keeps_pages {
+        return report;
+    }
+    let steps = format!(
+        "{OFFLINE}, set spec.deletionPolicy: Retain, wait until this object is gone, and apply its manifest with spec.bucketId: {id}"
+    );
+    ready.message = format!("{}. {steps}", ready.message);
+    report.note(true, SITE_OFFLINE, steps)
+}
+
+/// Writes [`RetainedSites`].
+pub(super) struct Retentions {
+    pub client: Client,
+    pub caches: Caches,
+    pub rivals: Rivals,
+}
+
+impl Retentions {
+    /// Prepares the return of a website whose object is released. Returns the text of its Warning.
+    pub(super) async fn record(&self, bucket: &Bucket) -> Result<Option<String>, ReconcileError> {
+        let Some(id) = find_ended_site(bucket).filter(|_| self.rivals.claimed_by(bucket).is_none()) else {
+            return Ok(None);
+        };
+        let is_at_home = cluster_of(bucket).0 == namespace_of(&bucket.metadata);
+        let consent = if is_at_home || self.add_entry(bucket, id).await? {
+            ""
+        } else {
+            " ask the owner of the GarageCluster for a grant with bucketIds, and"
+        };
+        Ok(Some(format!(
+            "{OFFLINE},{consent} apply its manifest with spec.bucketId: {id}"
+        )))
+    }
+
+    /// Returns whether the cluster has the entry. A cluster that cannot take it does not hold the deletion.
+    async fn add_entry(&self, bucket: &Bucket, id: &str) -> Result<bool, ReconcileError> {
+        let (own, (namespace, name)) = (namespace_of(&bucket.metadata), cluster_of(bucket));
+        let cluster = self.caches.cluster_remainders.0.store().get(namespace, name);
+        let (Some(cluster), Some(time)) = (cluster, &bucket.metadata.deletion_timestamp) else {
+            return Ok(false);
+        };
+        match self
+            .patch(&cluster, cluster.retained.plan_addition(id, own, time.0))
+            .await
+        {
+            Ok(sites) => Ok(sites.find_namespace(id) == Some(own)),
+            Err(error)
+                if matches!(
+                    error.class,
+                    ErrorClass::Forbidden
+                        | ErrorClass::Invalid
+                        | ErrorClass::NotFound
+                        | ErrorClass::NotServed
+                ) =>
+            {
+                Ok(false)
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Ends the claims of other namespaces on a bucket that this object is about to adopt.
+    pub(super) async fn end_claims(&self, bucket: &Bucket, id: &BucketId) -> Result<(), ReconcileError> {
+        let own = namespace_of(&bucket.metadata);
+        let clusters: Vec<Arc<Remainder<GarageCluster>>> =
+            self.caches.cluster_remainders.0.store().filter(|cluster| {
+                cluster
+                    .retained
+                    .find_namespace(id.as_str())
+                    .is_some_and(|namespace| namespace != own)
+            });
+        for cluster in clusters {
+            if self.rivals.uses_garage_of(bucket, cluster.meta()) {
+                self.patch(&cluster, RetainedSites::plan_removal(id.as_str()))
+                    .await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn patch(
+        &self,
+        cluster: &Remainder<GarageCluster>,
+        entries: Map<String, Value>,
+    ) -> Result<RetainedSites, ReconcileError> {
+        let (namespace, name) = (namespace_of(cluster.meta()), name_of(cluster.meta()));
+        let api: Api<Remainder<GarageCluster>> = Api::namespaced(self.client.clone(), namespace);
+        let patch = Patch::Merge(json!({"status": {RETAINED_SITES: entries}}));
+        let answer = api
+            .patch_status(name, &PatchParams::apply(CONTRACT.manager), &patch)
+            .await;
+        answer.map(|cluster| cluster.retained).map_err(|error| {
+            ReconcileError::from_kube(&format!("patch GarageCluster {namespace}/{name}"), &error)
+        })
+    }
+}

@@ -178,6 +178,7 @@ fn histories_with_authentication_filters_break_no_rule() {
         "protection.policy",
         "protection.closure",
         "protection.shared",
+        "protection.login",
     ] {
         assert!(told.contains(rule), "{rule} is not judged: {told}");
     }

@@ -23,6 +23,8 @@ const EXCEPTION: &str = " (except where another route comes first)";
 pub enum RuleDemand {
     /// The rule is served, behind this authentication.
     Served(Authentication),
+    /// The rule is served, and its backend authenticates the client.
+    Login,
     /// The rule answers every request with 500.
     Closed,
     /// The rule is dropped, and its requests go to other rules.
@@ -41,6 +43,7 @@ impl fmt::Display for RuleDemand {
             Self::Served(Authentication::Key) => "a key",
             Self::Served(Authentication::Jwt) => "a JWT",
             Self::Served(Authentication::Both) => "a key or a JWT",
+            Self::Login => "a login",
             Self::Closed => "closed",
             Self::Dropped => "dropped",
         })

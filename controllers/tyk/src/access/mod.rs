@@ -6,7 +6,7 @@
 //! `last_valid` the one that outlasts a refused edit.
 //!
 //! `filter` turns an AuthenticationFilter into a document and a policy, and `demands` words what each rule of a route asks for.
-//! `standby` decides which APIs must not stay open while their route cannot be written.
+//! `standby` decides which APIs must not stay open while their route cannot be written, and `destinations` reads where they lead.
 //!
 //! `schemes` reads the security schemes of a document as Tyk does, and `slips` finds the mistakes in them. `jwt` tells a route
 //! that Tyk does not treat its valid tokens as intended.
@@ -15,6 +15,7 @@ pub mod admission;
 pub mod authentication;
 pub(crate) mod claims;
 pub mod demands;
+mod destinations;
 pub mod filter;
 pub mod jwt;
 pub mod key_sets;

@@ -8,13 +8,14 @@ use serde_json::Value;
 
 use super::{
     authentication::{Authentication, find_exemption},
+    destinations::leads_only_to,
     filter::{CHECKS, digest_checks},
 };
 use crate::{
     objects::{AuthenticationFilter, Key, route::Method},
     verdict::{
         ApiPlan, OperationPlan, Spared, Standby,
-        ranked::{Entrance, Leaf, RankedApi, Role},
+        ranked::{Entrance, HOP_PATH, Leaf, RankedApi, Role},
     },
 };
 
@@ -62,6 +63,22 @@ impl Standby {
         (Authentication::of(&base.document.value()) != Authentication::Open).then(|| Self::of(plan, spared))
     }
 
+    /// The same for a route with a login. The earlier document stays only if it leads where the refused one would.
+    pub(crate) fn of_refused_login(plan: &ApiPlan) -> Option<Self> {
+        let targets = plan.targets.iter();
+        let authorities: Arc<[String]> = targets.filter_map(|one| one.authority.clone()).collect();
+        let has_hops = authorities.iter().any(|one| one.contains(HOP_PATH));
+        (!plan.targets.is_empty()).then(|| {
+            Self::of(
+                plan,
+                Spared::LeadingTo {
+                    authorities,
+                    has_hops,
+                },
+            )
+        })
+    }
+
     /// Whether the standby must be written. `shown` has the document of each member that has one, and `is_complete` tells
     /// whether every member has answered.
     pub(crate) fn is_due(&self, shown: &[Value], is_complete: bool) -> bool {
@@ -89,6 +106,10 @@ impl Spared {
             Self::Filtered(checks) => {
                 is_wholly_protected() && document.get(CHECKS).is_some_and(|found| found == checks)
             }
+            Self::LeadingTo {
+                authorities,
+                has_hops,
+            } => is_wholly_protected() || leads_only_to(document, authorities, *has_hops),
             Self::ProtectedOrFrom(definition) => {
                 is_protected()
                     || document

@@ -10,11 +10,12 @@ use crate::{access::demands::AUTHENTICATION, model::LIMITED};
 pub const RECONCILED: &str = "routewright.dev/Reconciled";
 
 /// The types and reasons of the True conditions that describe what Tyk serves. A paused generation may never have been served.
-const SERVED: [(&str, &str); 5] = [
+const SERVED: [(&str, &str); 6] = [
     ("Accepted", "Accepted"),
     ("Accepted", "ListenersNotValid"),
     ("PartiallyInvalid", "UnsupportedValue"),
     (AUTHENTICATION, "Enforced"),
+    (AUTHENTICATION, "Delegated"),
     (LIMITED, "TykLimit"),
 ];
 

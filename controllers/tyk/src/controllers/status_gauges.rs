@@ -43,6 +43,7 @@ pub const REASONS: &[&str] = &[
     "Bypassed",
     "Connected",
     "DataPlaneShared",
+    "Delegated",
     "Enforced",
     "EnvironmentUnresolved",
     "FilterNotFound",

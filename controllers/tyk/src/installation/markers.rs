@@ -30,6 +30,12 @@ pub const ALLOW_ACME: (&str, &str) = ("routewright.dev/allow-acme-challenges", "
 /// The annotation with which the owner of a Gateway lets rules that are open on purpose meet its demand, and its value.
 pub const ALLOW_ANONYMOUS: (&str, &str) = ("routewright.dev/allow-anonymous", "true");
 
+/// The annotation with which a route names the Service that authenticates its clients.
+pub const LOGIN_SERVICE: &str = "routewright.dev/login-service";
+
+/// The annotation with which the owner of a Gateway lets such a Service meet its demand, and its value.
+pub const ALLOW_LOGIN_SERVICES: (&str, &str) = ("routewright.dev/allow-login-services", "true");
+
 /// The finalizer that an installation puts on routes.
 pub fn finalizer(controller: &str) -> Cow<'static, str> {
     qualify_name(FINALIZER, controller)

@@ -16,7 +16,7 @@ use super::{
     reported::{read_tyk_port, was_served},
     text::parse_hostname,
 };
-use crate::installation::markers::{ALLOW_ACME, ALLOW_ANONYMOUS, ALLOW_PAUSE};
+use crate::installation::markers::{ALLOW_ACME, ALLOW_ANONYMOUS, ALLOW_LOGIN_SERVICES, ALLOW_PAUSE};
 
 /// A Gateway of any class.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -33,6 +33,8 @@ pub struct Gateway {
     pub(crate) allows_acme: bool,
     /// The Gateway has the annotation [`ALLOW_ANONYMOUS`].
     pub(crate) allows_anonymous: bool,
+    /// The Gateway has the annotation [`ALLOW_LOGIN_SERVICES`].
+    pub(crate) allows_logins: bool,
     /// spec.gatewayClassName
     pub class: String,
     /// spec.listeners
@@ -122,6 +124,7 @@ impl Gateway {
             requires_authentication: requires_authentication(value),
             allows_acme: has_annotation(value, ALLOW_ACME),
             allows_anonymous: has_annotation(value, ALLOW_ANONYMOUS),
+            allows_logins: has_annotation(value, ALLOW_LOGIN_SERVICES),
             infrastructure: Infrastructure::read(value),
             readiness: ReportedReadiness::read(value),
             problems,
@@ -150,6 +153,7 @@ impl Gateway {
             requires_authentication: false,
             allows_acme: false,
             allows_anonymous: false,
+            allows_logins: false,
             class: spec.field("gatewayClassName").decode(),
             listeners,
             parameters: parameters.map(ParametersRef::reduce),

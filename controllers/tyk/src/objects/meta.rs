@@ -279,13 +279,21 @@ pub(super) fn has_annotation(object: &Value, (name, value): (&str, &str)) -> boo
     metadata.field("annotations").field(name).text() == Some(value)
 }
 
+/// Whether two names differ by a few typos at most.
+pub(super) fn is_near(one: &str, other: &str) -> bool {
+    const MOST_TYPOS: usize = 3;
+    one.len().abs_diff(other.len()) <= MOST_TYPOS && strsim::osa_distance(one, other) <= MOST_TYPOS
+}
+
+/// Lists the annotations and the labels of an object.
+pub(super) fn list_marks(object: &Value) -> impl Iterator<Item = (&String, &Value)> {
+    let maps = ["/metadata/annotations", "/metadata/labels"].into_iter();
+    maps.filter_map(|at| object.pointer(at)?.as_object()).flatten()
+}
+
 /// Whether the name of an annotation or a label is meant as the demand: it has about our prefix, and speaks of authentication or a demand.
 /// The operator ignores the names of other projects.
 fn is_like_demand(name: &str) -> bool {
-    const MOST_TYPOS: usize = 3;
-    let is_near = |one: &str, other: &str| {
-        one.len().abs_diff(other.len()) <= MOST_TYPOS && strsim::osa_distance(one, other) <= MOST_TYPOS
-    };
     let name = name.to_ascii_lowercase();
     let (prefix, rest) = name.split_once('/').unwrap_or_default();
     let is_ours = prefix.starts_with("routewright.") || prefix == "routewright" || is_near(prefix, PREFIX);
@@ -295,9 +303,7 @@ fn is_like_demand(name: &str) -> bool {
 /// Whether an object demands authentication. A slip must not lift the demand, so only the value `false` declines it, and a
 /// similar name or a label counts too.
 pub fn requires_authentication(object: &Value) -> bool {
-    let maps = ["/metadata/annotations", "/metadata/labels"].into_iter();
-    let mut entries = maps.filter_map(|at| object.pointer(at)?.as_object()).flatten();
-    entries.any(|(name, value)| is_demand(name, value.as_str().unwrap_or_default()))
+    list_marks(object).any(|(name, value)| is_demand(name, value.as_str().unwrap_or_default()))
 }
 
 /// Whether one annotation or label demands authentication.

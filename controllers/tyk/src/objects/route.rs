@@ -6,6 +6,7 @@ mod cors;
 mod cover;
 mod filters;
 mod grpc;
+mod login;
 mod matches;
 mod mirror;
 mod needs;
@@ -39,8 +40,10 @@ pub struct HttpRoute {
     pub problems: Vec<Problem>,
     /// The route has the annotation [`crate::installation::markers::PAUSE`].
     pub is_paused: bool,
-    /// The route has the annotation [`crate::installation::markers::REQUIRE_AUTHENTICATION`].
+    /// The route has the annotation [`crate::installation::markers::REQUIRE_AUTHENTICATION`], or names a login.
     pub requires_authentication: bool,
+    /// The route has the annotation [`crate::installation::markers::LOGIN_SERVICE`], or one like it.
+    pub names_login: bool,
     /// metadata.finalizers of a route that is being deleted, empty for any other.
     pub(crate) held_by: Box<[String]>,
     /// The operator's own annotations of a route that is being deleted or that may have several leaves on a path, empty for
@@ -105,12 +108,20 @@ pub struct Rule {
     pub problems: Vec<Problem>,
     /// The rule or one of its backends has a filter that may decide who gets access.
     pub has_custom_filter: bool,
+    /// Every backend and mirror is the login that the route names.
+    pub leads_to_login: bool,
 }
 
 impl Rule {
     /// Returns why the rule cannot be served with these extensions. The whole rule is dropped for any refusal.
     pub fn list_refusals(&self, enabled: Extensions) -> Vec<Problem> {
         needs::list_refusals(&self.needs, &self.problems, enabled)
+    }
+
+    /// Lists the backends of the rule and of its mirrors.
+    pub(crate) fn list_receivers(&self) -> impl Iterator<Item = &BackendRef> {
+        let mirrors = self.filters.mirrors.iter().map(|mirror| &mirror.backend);
+        self.backends.iter().chain(mirrors)
     }
 
     /// Whether the rule may have leaves besides the one for its path.

@@ -150,6 +150,25 @@ pub(crate) fn find_oauth_server(document: &Value) -> Option<String> {
     ))
 }
 
+/// Names an enabled field by which Tyk answers from elsewhere than the URLs of a document. Its cache ignores cookies.
+pub(crate) fn find_other_source(document: &Value) -> Option<&'static str> {
+    let root = document.as_object()?;
+    ["middleware.global.cache", "upstream.serviceDiscovery"]
+        .into_iter()
+        .find(|field| {
+            let path: Vec<&str> = [EXTENSION].into_iter().chain(field.split('.')).collect();
+            is_on(base::pointer(root, &path))
+        })
+}
+
+/// Names an enabled field by which a definition may serve a request without the backends of its rule.
+pub(crate) fn find_detour(document: &Value) -> Option<&'static str> {
+    let needs = DefinitionNeeds::of(document);
+    find_other_source(document)
+        .or(needs.rewrites.then_some("urlRewrite"))
+        .or(needs.versioning.map(|_| "info.versioning"))
+}
+
 /// Whether a document may send requests to addresses of its own. Tyk reads keys in any case, and a word in a value does no harm.
 pub(super) fn may_choose_targets(document: &Value) -> bool {
     let extension = document.get(EXTENSION).map(Value::to_string);

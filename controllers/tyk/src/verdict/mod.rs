@@ -383,6 +383,8 @@ pub(crate) struct UnplannedLeaf {
     pub path: String,
     /// `None` if any document may stay.
     pub spared: Option<Spared>,
+    /// The ids of the hops behind it to which `spared` applies too.
+    pub hops: Vec<String>,
 }
 
 /// The documents that a [`Standby`] leaves in Tyk.
@@ -398,6 +400,13 @@ pub enum Spared {
     Filtered(String),
     /// Protected ones, and those that were made from this definition, which may ask for no credential.
     ProtectedOrFrom(Key),
+    /// Wholly protected ones, and those that send every request to a login.
+    LeadingTo {
+        /// The addresses of the login, as `host:port`.
+        authorities: Arc<[String]>,
+        /// A document may also lead to hops, which are judged by themselves.
+        has_hops: bool,
+    },
 }
 
 /// A [`Disposition`] for each Gateway, sorted by Gateway. A map would take 500 bytes for one entry.
@@ -424,6 +433,8 @@ pub struct ParentVerdict {
     pub conditions: Vec<Condition>,
     /// No fault has withdrawn the parent's APIs, and its class asks that a served generation stays accepted.
     pub may_stay_accepted: bool,
+    /// A login protects a rule, so an API without authentication may be protected.
+    pub has_login: bool,
 }
 
 /// The action to take for the APIs of a route on one Gateway.

@@ -1,6 +1,7 @@
-//! The histories with AuthenticationFilters, in which each route but a neighbour demands authentication from its creation on. `steps` draws
+//! The histories with AuthenticationFilters, in which each route but those of `neighbours` and `logins` demands authentication from its creation on. `steps` draws
 //! them and `rules` judges them. They have seeds of their own, so they change no other history.
 
+mod logins;
 mod neighbours;
 mod rules;
 mod steps;
@@ -14,6 +15,7 @@ use crate::world::World;
 /// The seeds from this one on give histories with filters.
 pub const FIRST_PROTECTION_SEED: u64 = 5_000_000_000;
 
+const DEMAND: &str = "routewright.dev/require-authentication";
 const NAMESPACE: &str = "shop";
 /// The path of each rule of a route, and its port of the backend. The port tells the rule of a document.
 const RULES: [(&str, u16); 2] = [("/a", 8001), ("/b", 8002)];

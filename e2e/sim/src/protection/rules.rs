@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::{NAMESPACE, OWN_HEADER, RULES, has_filters, neighbours};
+use super::{NAMESPACE, OWN_HEADER, RULES, has_filters, logins, neighbours};
 use crate::{oracle::Judgement, world::World};
 
 fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
-fn reaches(document: &Value, port: u16) -> bool {
+pub(super) fn reaches(document: &Value, port: u16) -> bool {
     document
         .to_string()
         .contains(&format!("backend.{NAMESPACE}.svc.cluster.local:{port}"))
@@ -162,8 +162,10 @@ pub fn judge_end(world: &World) -> Judgement {
     }
     let mut has_kept = false;
     neighbours::judge_neighbours(world, &documents, &mut judgement);
+    logins::judge_login(world, &documents, &mut judgement);
     let mut routes = world.server.list("HTTPRoute", NAMESPACE);
     routes.retain(|route| !text(&route["metadata"]["name"]).starts_with(neighbours::PREFIX));
+    routes.retain(|route| route["metadata"]["name"] != logins::ROUTE);
     for route in routes {
         has_kept |= judge_route(world, &route, &documents, &mut judgement);
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::{NAMESPACE, OWN_HEADER, RULES, neighbours};
+use super::{DEMAND, NAMESPACE, OWN_HEADER, RULES, logins, neighbours};
 use crate::{
     history::{self, Action, History, Step, Target},
     outside::Mood,
@@ -15,7 +15,6 @@ use crate::{
 };
 
 const GATEWAY_API: &str = "gateway.networking.k8s.io/v1";
-const DEMAND: &str = "routewright.dev/require-authentication";
 const ROUTES: [&str; 3] = ["r0", "r1", "r2"];
 const FILTERS: [&str; 3] = ["login", "staff", "keys"];
 
@@ -24,7 +23,11 @@ fn build_object(version: &str, kind: &str, name: &str, spec: &Value) -> Value {
 }
 
 fn build_platform(has_demand: bool) -> [Value; 2] {
-    let ports = RULES.iter().map(|(_, port)| *port).chain([neighbours::PORT]);
+    let ports =
+        RULES
+            .iter()
+            .map(|(_, port)| *port)
+            .chain([neighbours::PORT, logins::PORT, logins::OPEN_PORT]);
     let ports: Value = ports
         .map(|port| json!({"name": format!("p{port}"), "port": port}))
         .collect();
@@ -159,7 +162,11 @@ pub fn write(seed: u64) -> History {
     let mut actions = Vec::from(platform.map(|object| Action::Create { user: "user", object }));
     let mut beside = (extensions && !has_gateway_demand).then(|| Random::seeded(!seed));
     actions.extend(beside.iter().flat_map(|_| neighbours::prepare()));
+    let mut portal = Random::seeded(seed.rotate_left(32));
     for _ in 0..author.random.between(25, 50) {
+        if portal.chance(1, 5) {
+            actions.extend(logins::draw_change(&mut portal));
+        }
         if let Some(random) = &mut beside
             && random.chance(1, 4)
         {

@@ -182,7 +182,7 @@ fn follow_child<'a>(chain: &mut Chain<'a>, bucket: &'a Value) {
         "Check that Routewright runs: it creates this object again within seconds.",
     ) {
         Some(child) if kind == kinds::INGRESS => walk_ingress(chain, child, Some(bucket)),
-        Some(child) => walk_route(chain, child, Content::Website),
+        Some(child) => walk_route(chain, child, Content::of_child(child)),
         None => {}
     }
     if kind == kinds::ROUTE && chain.request.is_none() {

@@ -18,7 +18,7 @@ pub struct RuleDemands {
     pub rule: usize,
     /// The paths of its matches.
     pub paths: Vec<String>,
-    /// `nothing`, `closed` or `dropped`; or `a key` or `a JWT`, followed by the object that demands it.
+    /// `nothing`, `closed` or `dropped`; or `a key`, `a JWT` or `a login`, followed by the object that demands it.
     pub demands: String,
 }
 

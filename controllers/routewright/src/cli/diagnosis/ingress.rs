@@ -81,7 +81,7 @@ pub(super) fn walk_ingress(chain: &mut Chain<'_>, ingress: &Value, bucket: Optio
         add_visits(
             chain,
             &visits,
-            bucket.map_or(Content::Application, |_| Content::Website),
+            bucket.map_or(Content::Application, |_| Content::of_child(ingress)),
         );
     }
 }

@@ -1,6 +1,6 @@
 //! Sends a client's handshake and request to an address, and judges the outcome. The walks choose the visits.
 
-use routewright_tyk::{model::intersect_hosts, objects::Key};
+use routewright_tyk::{installation::markers::LOGIN_SERVICE, model::intersect_hosts, objects::Key};
 use serde_json::Value;
 
 use super::{
@@ -12,7 +12,7 @@ use super::{
 };
 use crate::cli::{
     output::count_noun,
-    snapshot::{Gap, Query, Snapshot, is_object_name},
+    snapshot::{Fields, Gap, Query, Snapshot, is_object_name},
 };
 
 const MAX_VISITS: usize = 16;
@@ -25,6 +25,17 @@ pub(super) enum Content {
     Application,
     /// The website of a bucket.
     Website,
+}
+
+impl Content {
+    /// Returns the content behind a bucket's child. The login of a private site is an application, and may answer 403.
+    pub(super) fn of_child(child: &Value) -> Self {
+        if child.at("metadata.annotations").get(LOGIN_SERVICE).is_some() {
+            Self::Application
+        } else {
+            Self::Website
+        }
+    }
 }
 
 /// One way of a client to an object.

@@ -376,6 +376,12 @@ async fn a_website_needs_a_port_of_its_service_that_asks_for_no_credentials() {
     expose(json!({"number": 80}), 403)
         .await
         .has(1, &["AccessDenied", "not at the S3 port"]);
+    let private = json!({"metadata": {"annotations": {"routewright.dev/login-service": "web"}}});
+    terminal.server.edit("Ingress", "shop", "site-website", private);
+    terminal
+        .run(BUCKET)
+        .await
+        .has(0, &["403, for a request without credentials"]);
     listen_on(&terminal, serve_status(403).await);
     terminal
         .run(ROUTE)

@@ -155,7 +155,7 @@ fn a_method_outside_openapi_does_not_pass_a_protected_condition_for_an_open_rule
 }
 
 /// Gives the Gateway the listeners `one` and `two`. The requests of [`Operated::get_path`] reach `one`.
-fn open_second_listener(site: &Operated) {
+pub(super) fn open_second_listener(site: &Operated) {
     let ports = json!([
         {"port": 80, "protocol": "HTTP", "targetPort": site.http}, {"port": 443, "protocol": "HTTP", "targetPort": site.https}]);
     site.edit_context(json!({"dataPlanes": [{"gateways": ["infra/edge"], "ports": ports}]}));

@@ -23,6 +23,7 @@ mod identity;
 mod ingress_shapes;
 mod key_sets;
 mod listeners;
+mod logins;
 mod many_routes;
 mod matching;
 mod mirrors;

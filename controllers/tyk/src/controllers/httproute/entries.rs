@@ -130,6 +130,7 @@ mod tests {
     fn verdict(name: &str, accepted: bool, message: &str) -> ParentVerdict {
         ParentVerdict {
             may_stay_accepted: false,
+            has_login: false,
             parent: parent(name),
             gateway: Key::new("infra", name),
             conditions: vec![Condition::new(

@@ -495,6 +495,7 @@ mod tests {
     fn parent(gateway: &str, accepted: bool) -> ParentVerdict {
         ParentVerdict {
             may_stay_accepted: false,
+            has_login: false,
             parent: ParentRef::default(),
             gateway: Key::new("infra", gateway),
             conditions: vec![

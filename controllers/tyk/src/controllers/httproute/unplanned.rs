@@ -64,7 +64,10 @@ impl RecordedTyks<'_> {
             match self.finder.find_tyk(place).await.map(FoundTyk::into_connection) {
                 Ok(Some(connection)) => {
                     for (leaf, spared) in here {
-                        self.close_leaf(&connection, leaf, spared, due).await;
+                        let hops = leaf.hops.iter().filter(|id| ids.contains(*id));
+                        for id in hops.chain([&leaf.id]) {
+                            self.close_api(&connection, leaf, id, spared, due).await;
+                        }
                     }
                 }
                 Ok(None) => {}
@@ -73,28 +76,29 @@ impl RecordedTyks<'_> {
         }
     }
 
-    async fn close_leaf(
+    async fn close_api(
         &self,
         connection: &Arc<Connection>,
         leaf: &UnplannedLeaf,
+        id: &str,
         spared: &Spared,
         due: &mut DueStandbys,
     ) {
-        if due.apis.iter().any(|api| api.id == leaf.id) {
+        if due.apis.iter().any(|api| api.id == id) {
             return;
         }
-        let answers = self.sync.read_copies(connection, &leaf.id).await;
+        let answers = self.sync.read_copies(connection, id).await;
         let mut shown = answers.iter().flatten().flatten();
         let Some(open) = shown.find(|document| !spared.includes(document)) else {
             due.is_unsure |= answers.iter().any(|answer| answer.as_ref().is_err_and(may_pass));
             return;
         };
         due.apis.push(WantedApi {
-            id: leaf.id.clone(),
+            id: id.to_owned(),
             gateway: leaf.gateway.clone(),
             label: format_label(leaf.host.as_deref(), &leaf.path),
             connection: Arc::clone(connection),
-            document: Ok(Arc::new(PackedApi::from(close_copy(&leaf.id, open)))),
+            document: Ok(Arc::new(PackedApi::from(close_copy(id, open)))),
             certificates: Vec::new(),
         });
     }

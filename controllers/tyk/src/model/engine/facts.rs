@@ -134,6 +134,8 @@ pub(in crate::model) struct GatewayFacts {
     pub(in crate::model) allows_acme: bool,
     /// A rule that is open on purpose meets that demand.
     pub(in crate::model) allows_anonymous: bool,
+    /// So does a rule that leads to its route's login.
+    pub(in crate::model) allows_logins: bool,
     /// The class or context that carries the demand, where it has no effect.
     pub(in crate::model) stray_demand: Option<String>,
     /// The certificate for backends that speak TLS.

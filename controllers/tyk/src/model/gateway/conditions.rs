@@ -68,7 +68,6 @@ pub(in crate::model) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &Cla
     let addresses = addresses.unwrap_or_default();
     report_static_addresses(view, gateway, &addresses, &mut programmed);
     let GatewayAccess { connection, hold } = GatewayAccess::decide(gateway, class, refused);
-    let notices = list_notices(class, entry, plane.as_ref(), own);
     let is_programmed = programmed.status == true.into();
     listener::report_kept(&listeners, &mut programmed);
     let (verdicts, mut facts) = listeners.into_iter().map(|l| (l.verdict, l.facts)).unzip();
@@ -83,7 +82,7 @@ pub(in crate::model) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &Cla
             keeps_addresses: is_held && own_plane.is_none(),
             may_stay_accepted: is_held && class.keeps_accepted,
             listeners: verdicts,
-            notices,
+            notices: list_notices(class, entry, plane.as_ref(), own),
             ports: PortDemand::None,
             shared: SharedDemand::None,
             memory: None,
@@ -104,6 +103,7 @@ pub(in crate::model) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &Cla
             requires_authentication: gateway.requires_authentication,
             allows_acme: gateway.allows_acme,
             allows_anonymous: gateway.allows_anonymous,
+            allows_logins: gateway.allows_logins,
             stray_demand: find_stray_demand(own, class),
             client_certificate,
             listeners: facts,

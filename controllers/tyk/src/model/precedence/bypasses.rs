@@ -335,11 +335,14 @@ fn find_cause(protected: HostedMatch<'_>, open: HostedMatch<'_>, host: Option<&s
         return None;
     }
     if own.port != theirs.port || !own.has_host(host) {
-        let shares_service = open
-            .rule
-            .services
-            .iter()
-            .any(|one| protected.rule.services.contains(one));
+        let may_be_behind =
+            protected.rule.has_login && own.claimant.route.namespace == theirs.claimant.route.namespace;
+        let shares_service = may_be_behind
+            || open
+                .rule
+                .services
+                .iter()
+                .any(|one| protected.rule.services.contains(one));
         // A client with a certificate is not anonymous.
         let is_public = theirs.port.is_none_or(|port| !port.verifies_clients);
         return (own.claimant.gateway == theirs.claimant.gateway && shares_service && is_public)

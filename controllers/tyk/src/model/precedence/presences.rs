@@ -27,6 +27,8 @@ pub(in crate::model) struct RuleMatch {
     pub(in crate::model) position: (usize, usize),
     pub(in crate::model) matched: Match,
     pub(in crate::model) access: Access,
+    /// A login protects the rule, and any Service may be behind it.
+    pub(in crate::model) has_login: bool,
     /// The Services of the rule and of its mirrors.
     pub(in crate::model) services: Box<[Key]>,
 }

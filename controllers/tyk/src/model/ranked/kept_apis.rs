@@ -95,7 +95,8 @@ impl<'a> Kept<'a> {
 
     /// Plans a standby for each leaf. The match's forwarder or selector is written anyway, and leads to them.
     pub(in crate::model) fn plan_standbys(&self, frame: &ApiPlan, spared: &Spared) -> Vec<Standby> {
-        let plans = self.list_leaf_keys().map(|key| self.plan_leaf(frame, &key));
+        let keys = self.list_leaf_keys().chain(self.list_judged_hops(spared));
+        let plans = keys.map(|key| self.plan_leaf(frame, &key));
         plans.map(|plan| Standby::of(&plan, spared.clone())).collect()
     }
 
@@ -111,6 +112,14 @@ impl<'a> Kept<'a> {
         for (label, _) in self.list_leaves() {
             let key = append(&self.key, &label);
             keys.extend([append(&key, FORWARDER), append(&key, ANSWER), key]);
+        }
+        keys.extend(self.list_hop_keys());
+        keys
+    }
+
+    fn list_hop_keys(&self) -> Vec<String> {
+        let mut keys = Vec::new();
+        for (label, _) in self.list_leaves() {
             let backends = (0..self.choice.rule.backends.len()).map(Some).chain([None]);
             keys.extend(
                 backends
@@ -125,6 +134,14 @@ impl<'a> Kept<'a> {
             keys.extend(words.iter().map(|word| self.choice.name_helper(&label, word)));
         }
         keys
+    }
+
+    /// Lists the keys of the hops that need a standby. A leaf does not show whether its hop leads to a login.
+    pub(in crate::model) fn list_judged_hops(&self, spared: &Spared) -> Vec<String> {
+        match spared {
+            Spared::LeadingTo { .. } => self.list_hop_keys(),
+            _ => Vec::new(),
+        }
     }
 
     /// Lists the branches of the match. `identify` gives the id for a key.

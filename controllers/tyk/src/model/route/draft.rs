@@ -44,6 +44,8 @@ pub(in crate::model) struct DraftGateway {
     pub(in crate::model) leaves: Vec<(UnplannedLeaf, Parents)>,
     /// The condition that tells what each rule demands.
     pub(in crate::model) authentication: Option<Condition>,
+    /// A login protects a rule.
+    pub(in crate::model) has_login: bool,
     /// The route's matches on each host and port.
     pub(in crate::model) presences: Vec<Arc<Presence>>,
     /// The APIs that make a port demand client certificates, or answer for a closure. They claim nothing, and are written for

@@ -16,6 +16,7 @@ pub(super) mod definition;
 pub(super) mod draft;
 pub(super) mod filter;
 pub(super) mod identity_headers;
+mod login;
 pub(super) mod mixed_paths;
 pub(super) mod parent;
 pub(super) mod presence;

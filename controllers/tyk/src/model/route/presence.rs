@@ -8,7 +8,10 @@ use crate::{
         engine::facts::GatewayFacts,
         precedence::presences::{Access, Presence, RuleMatch},
     },
-    objects::{HttpRoute, route::Match},
+    objects::{
+        HttpRoute,
+        route::{Match, Rule},
+    },
     verdict::Mode,
 };
 
@@ -20,10 +23,11 @@ pub(in crate::model) fn describe_match(
     matched: &Match,
     is_served: bool,
 ) -> RuleMatch {
-    let backends = route.rules.get(position.0).into_iter().flat_map(|rule| {
-        let mirrors = rule.filters.mirrors.iter().map(|mirror| &mirror.backend);
-        rule.backends.iter().chain(mirrors)
-    });
+    let backends = route
+        .rules
+        .get(position.0)
+        .into_iter()
+        .flat_map(Rule::list_receivers);
     RuleMatch {
         position,
         matched: matched.clone(),
@@ -31,6 +35,7 @@ pub(in crate::model) fn describe_match(
             Access::Open if !is_served => Access::Harmless,
             access => access,
         },
+        has_login: protection.has_login(position.0),
         services: backends.map(|backend| backend.target(&route.meta.key)).collect(),
     }
 }

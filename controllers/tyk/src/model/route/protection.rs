@@ -1,13 +1,14 @@
-//! Decides how each rule of a route is protected on one Gateway: by the attached definition, by its AuthenticationFilter, or by
-//! answering 500. The planners only carry that out.
+//! Decides how each rule of a route is protected on one Gateway: by the attached definition, by its AuthenticationFilter, by a
+//! login, or by answering 500. The planners only carry that out.
 
 use std::{collections::BTreeMap, sync::Arc};
 
 use reconcile_kit::Condition;
 
 use super::{
+    backend::Resolved,
     closed_rules::{DroppedRule, RuleClosing},
-    definition, filter, mixed_paths,
+    definition, filter, login, mixed_paths,
     parent::ParentRefusal,
 };
 use crate::{
@@ -29,7 +30,7 @@ use crate::{
         precedence::presences::Access,
     },
     objects::{
-        AuthenticationFilter, HttpRoute,
+        AuthenticationFilter, HttpRoute, Key,
         route::{Filters, Match, Rule},
     },
     verdict::{BaseDocument, Mode, Spared},
@@ -41,6 +42,8 @@ const ACME_PATH: &str = "/.well-known/acme-challenge/";
 #[derive(Clone, Debug)]
 struct RuleProtection {
     access: Access,
+    /// Only the route's login authenticates its clients.
+    has_login: bool,
     /// The document that its APIs are made from.
     base: Option<Arc<BaseDocument>>,
     /// The documents that may stay while the route's APIs are only kept; `None` for all.
@@ -105,6 +108,15 @@ fn describe_open(rule: &Rule) -> (RuleDemand, String) {
     )
 }
 
+fn describe_login(route: &Key, rule: &Rule) -> (RuleDemand, String) {
+    let service = rule.backends.first().map(|one| one.target(route).to_string());
+    let (demand, service) = (RuleDemand::Login, service.unwrap_or_default());
+    (
+        demand,
+        format!("{demand} (Service {service}, which Tyk does not check)"),
+    )
+}
+
 /// Whether a definition may exempt no requests. Only one from the namespace of a demanding Gateway may exempt some.
 fn is_bound_by_demand(definition: &Attached, gateway: &GatewayFacts) -> bool {
     gateway.requires_authentication && definition.definition.namespace != gateway.key.namespace
@@ -115,6 +127,7 @@ struct Protector<'a> {
     view: &'a View<'a>,
     route: &'a HttpRoute,
     gateway: &'a GatewayFacts,
+    resolved: &'a [Vec<Resolved>],
     definition: Option<&'a Attached>,
     /// The field by which the definition exempts requests although it must not.
     exemption: Option<String>,
@@ -237,8 +250,15 @@ impl<'a> Protector<'a> {
         // A definition that cannot be used may have authentication. Its refusal decides then.
         let is_open =
             filter.is_none() && definition.is_none_or(|one| one.document.is_ok() && !one.asks_authentication);
+        let needs_login = self.route.names_login
+            && filter.is_none()
+            && reaches_backend(rule)
+            && definition.is_none_or(|one| !one.asks_authentication);
+        let login = needs_login.then(|| login::refuse_login(index, rule, self.gateway, definition));
+        let has_login = login == Some(None);
         let fault = match (&filter, &demander) {
             (Some(Err(why)), _) => Some(format!("spec.rules[{index}].filters: {why}")),
+            _ if needs_login && is_open => login.flatten().or_else(|| self.find_clash(index, rule, false)),
             (_, Some(demander)) if is_open && reaches_backend(rule) => Some(format!(
                 "spec.rules[{index}].filters: {demander} has the annotation {REQUIRE_AUTHENTICATION} or one like it, and the \
                  rule has no authentication; name an AuthenticationFilter, or attach a TykOasApiDefinition that enables authentication"
@@ -253,6 +273,7 @@ impl<'a> Protector<'a> {
             _ if fault.is_some() => Some(Spared::Nothing),
             _ if !reaches_backend(rule) || is_anonymous => None,
             _ if named.is_some() => named.map(Spared::of_filter),
+            _ if has_login => self.resolved.get(index).map(|all| login::spare_login(all)),
             _ if self.forbids_exemptions(rule) => Some(Spared::WhollyProtected),
             _ if demander.is_some() => Some(Spared::Protected),
             Some(one) if one.asks_authentication => Some(Spared::Protected),
@@ -269,12 +290,17 @@ impl<'a> Protector<'a> {
         let access = match fault {
             // A solver must renew certificates beside any protected rule.
             _ if !reaches_backend(rule) || is_anonymous || is_acme_challenge(rule) => Access::Harmless,
-            None if is_open => Access::Open,
+            None if is_open && !has_login => Access::Open,
             _ => Access::Protected,
         };
         let is_required = fault.is_some() || demander.is_some() || has_slip;
         (
-            RuleProtection { access, base, spared },
+            RuleProtection {
+                access,
+                has_login,
+                base,
+                spared,
+            },
             RuleClosing { fault, is_required },
         )
     }
@@ -285,6 +311,7 @@ impl<'a> Protection<'a> {
         view: &'a View<'a>,
         route: &'a HttpRoute,
         gateway: &'a GatewayFacts,
+        resolved: &'a [Vec<Resolved>],
         is_paused: bool,
     ) -> Self {
         let own = view.attached(TargetKind::Route, &route.meta.key);
@@ -311,6 +338,7 @@ impl<'a> Protection<'a> {
             view,
             route,
             gateway,
+            resolved,
             definition,
             exemption,
             is_inherited: own.is_none(),
@@ -336,6 +364,7 @@ impl<'a> Protection<'a> {
             rules: (self.rules.iter())
                 .map(|rule| RuleProtection {
                     access: rule.access,
+                    has_login: rule.has_login,
                     base: None,
                     spared: None,
                 })
@@ -357,6 +386,10 @@ impl<'a> Protection<'a> {
         self.rules.get(rule).map_or(Access::Harmless, |rule| rule.access)
     }
 
+    pub(in crate::model) fn has_login(&self, rule: usize) -> bool {
+        self.rules.get(rule).is_some_and(|rule| rule.has_login)
+    }
+
     pub(in crate::model) fn has_open_rule(&self) -> bool {
         self.rules.iter().any(|rule| rule.access == Access::Open)
     }
@@ -365,13 +398,20 @@ impl<'a> Protection<'a> {
         self.rules.get(rule)?.spared.as_ref()
     }
 
-    fn describe_rule(&self, index: usize, rule: &Rule, dropped: &[DroppedRule]) -> (RuleDemand, String) {
+    fn describe_rule(
+        &self,
+        route: &Key,
+        index: usize,
+        rule: &Rule,
+        dropped: &[DroppedRule],
+    ) -> (RuleDemand, String) {
         let base = self.find_base(index).filter(|_| rule.filters.redirect.is_none());
         let base = match (dropped.iter().find(|one| one.index == index), base) {
             (Some(one), _) if one.is_closed => {
                 return describe_plainly(RuleDemand::Closed);
             }
             (Some(_), _) => return describe_plainly(RuleDemand::Dropped),
+            (None, _) if self.has_login(index) => return describe_login(route, rule),
             (None, None) => return describe_open(rule),
             (None, Some(base)) => base,
         };
@@ -389,21 +429,34 @@ impl<'a> Protection<'a> {
     }
 
     /// Returns the condition that tells what each rule demands; `None` if no rule is protected or closed.
-    pub(in crate::model) fn report(&self, route: &HttpRoute, dropped: &[DroppedRule]) -> Option<Condition> {
+    pub(in crate::model) fn report(
+        &self,
+        route: &HttpRoute,
+        dropped: &[DroppedRule],
+    ) -> Option<Condition> {
         let has_closed = dropped.iter().any(|one| one.is_closed);
-        if !has_closed && self.rules.iter().all(|rule| rule.base.is_none()) {
+        if !has_closed
+            && self
+                .rules
+                .iter()
+                .all(|rule| rule.base.is_none() && !rule.has_login)
+        {
             return None;
         }
         let rules = route.rules.iter().enumerate();
         let (demands, texts): (Vec<_>, Vec<_>) = rules
-            .map(|(index, rule)| self.describe_rule(index, rule, dropped))
+            .map(|(index, rule)| self.describe_rule(&route.meta.key, index, rule, dropped))
             .unzip();
         let is_open = |demand: &RuleDemand| [RuleDemand::NOTHING, RuleDemand::Dropped].contains(demand);
         (!demands.iter().all(is_open)).then(|| {
             Condition::new(
                 AUTHENTICATION,
                 true,
-                "Enforced",
+                if demands.contains(&RuleDemand::Login) {
+                    "Delegated"
+                } else {
+                    "Enforced"
+                },
                 format_demands(texts.into_iter()),
             )
         })

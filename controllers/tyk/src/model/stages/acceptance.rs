@@ -58,21 +58,22 @@ pub(super) fn finish(draft: Draft, claims: &Claims) -> (RouteAnswer, Vec<Offer>)
         let known = dispositions.entry(parent.gateway.clone()).or_insert(disposition);
         *known = stronger(*known, disposition);
         let is_served = accepted.reason == "Accepted";
-        let gateway = draft.gateways.get(&parent.gateway);
-        let mut leaves = gateway.into_iter().flat_map(|one| &one.leaves);
+        let drafted = draft.gateways.get(&parent.gateway);
+        let mut leaves = drafted.into_iter().flat_map(|one| &one.leaves);
         let is_kept =
             disposition == Disposition::Keep && leaves.all(|(leaf, _)| leaf.spared != Some(Spared::Nothing));
         let may_stay_accepted =
             parent.keeps_accepted && !parent.listeners.is_empty() && (is_served || is_kept);
         let mut conditions = vec![accepted, draft.resolved.clone()];
         conditions.extend(partially);
-        let gateway = gateway.filter(|_| is_served);
+        let gateway = drafted.filter(|_| is_served);
         conditions.extend(gateway.and_then(|gateway| report_demands(position, gateway, claims)));
         verdict.parents.push(ParentVerdict {
             parent: parent.parent.clone(),
             gateway: parent.gateway.clone(),
             conditions,
             may_stay_accepted,
+            has_login: drafted.is_some_and(|one| one.has_login),
         });
     }
     let mut offers = Vec::new();

@@ -122,7 +122,7 @@ pub(super) fn describe_closures(closures: &[&Closure], is_ranked: bool) -> Vec<D
     let reasons = rules.into_iter().map(|(rule, closure)| {
         let why = format!(
             "spec.rules[{rule}]: the rule is open, and would get requests that {} protects with the annotation \
-             {REQUIRE_AUTHENTICATION}, on {}, path {}; {scope} answer 500 until you give it an AuthenticationFilter, with \
+             {REQUIRE_AUTHENTICATION} or a login, on {}, path {}; {scope} answer 500 until you give it an AuthenticationFilter, with \
              anonymous if it is meant to be open",
             closure.protected_route.route_title(),
             messages::host(closure.host.as_deref().or(closure.open.host.as_deref())),

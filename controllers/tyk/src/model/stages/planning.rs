@@ -252,7 +252,7 @@ impl<'a> RoutePlanner<'a> {
                 continue;
             }
             let is_paused = self.decide_pause(gateway);
-            let protection = Protection::decide(self.view, self.route, gateway, is_paused);
+            let protection = Protection::decide(self.view, self.route, gateway, self.resolved, is_paused);
             let closing = Closing {
                 rules: &protection.closings,
                 has_definition: heeds_definitions && protection.definition.is_some(),
@@ -354,6 +354,7 @@ impl<'a> RoutePlanner<'a> {
         }
         let mut draft = self.plan_rules(gateway, rules, protection);
         draft.authentication = protection.report(self.route, &draft.dropped);
+        draft.has_login = (0..self.route.rules.len()).any(|rule| protection.has_login(rule));
         let closures = self.view.closures(&self.route.meta.key, &gateway.key);
         draft
             .dropped

@@ -44,6 +44,7 @@ impl HttpRoute {
             route.held_by = Field::root(value, "metadata").field("finalizers").decode();
         }
         ((), route.problems) = Field::root(value, "spec").collect(|spec| route.read(spec));
+        route.read_login(value);
         if route.meta.deleting || route.rules.iter().any(Rule::may_split) {
             route.marks = own_annotations(value).into_iter().collect();
         }

@@ -30,6 +30,10 @@ impl Matching<'_> {
             let kept = self.recall(choice, door);
             keys.extend(kept.list_keys());
             keys.extend(name_fronts(&choice.name_front()));
+            let spared = protection.find_spared(choice.position.0);
+            let hops = spared
+                .map(|spared| kept.list_judged_hops(spared))
+                .unwrap_or_default();
             for (host, parents) in &door.hosts {
                 let describe = |key: String| UnplannedLeaf {
                     id: self.identify(host.as_deref(), &key),
@@ -37,7 +41,11 @@ impl Matching<'_> {
                     port: port.map(|port| port.number),
                     host: host.clone(),
                     path: choice.matched.path.clone(),
-                    spared: protection.find_spared(choice.position.0).cloned(),
+                    spared: spared.cloned(),
+                    hops: hops
+                        .iter()
+                        .map(|key| self.identify(host.as_deref(), key))
+                        .collect(),
                 };
                 let leaves = kept.list_leaf_keys().map(describe);
                 draft

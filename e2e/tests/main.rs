@@ -22,6 +22,7 @@ mod exposure;
 mod garage_nodes;
 mod garage_operator;
 mod installed;
+mod login;
 mod mistakes;
 mod neighbours;
 mod node;

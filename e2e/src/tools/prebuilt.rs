@@ -65,6 +65,11 @@ pub const TRAEFIK: Package = pin(
     "traefik=3.7.1=h1266ff2_0",
     "3b807f754028a8c3df7e3f3abc88c441b33dc6d85601ec14faaca91b106a448a",
 );
+/// The proxy of the page on a login.
+pub(crate) const OAUTH2_PROXY: Package = pin(
+    "oauth2-proxy=7.15.1=ha8f183a_0",
+    "8783036839c1f9ea9bf7225aa0c2ac33243628e574385eea63865077d99835f5",
+);
 /// An S3 client.
 pub const RCLONE: Package = pin(
     "rclone=1.73.3=h519d9b9_0",

@@ -65,7 +65,7 @@ impl<'a> Client<'a> {
         let identity = reqwest::Identity::from_pem(pem.as_bytes()).unwrap();
         let address = match site.setup {
             setup if setup.is_managed() => None,
-            Setup::Ingress => Some(venue.traefik),
+            setup if setup.is_ingress() => Some(venue.traefik),
             Setup::Https => Some(site.tyk.https),
             _ => Some(site.tyk.http),
         };
@@ -193,7 +193,7 @@ impl<'a> Client<'a> {
         if !self.site.is_website() {
             return self.ask_application(&self.known, Some(self.site.key())).await;
         }
-        let key = (self.site.setup == Setup::PrivateWebsite).then(|| self.site.key());
+        let key = self.site.setup.is_private().then(|| self.site.key());
         expect(self.ask_gateway(&self.stranger, "GET", "/", key).await, PAGE)?;
         let key = self.s3_key.borrow().clone().ok_or("no S3 key")?;
         self.ask_s3(Some(key)).await
@@ -202,7 +202,7 @@ impl<'a> Client<'a> {
     /// Whether a client without a key or certificate gets what needs one.
     pub(super) async fn is_open(&self) -> bool {
         if self.site.is_website() {
-            let is_private = self.site.setup == Setup::PrivateWebsite;
+            let is_private = self.site.setup.is_private();
             return (is_private && self.ask_gateway(&self.stranger, "GET", "/", None).await.is_ok())
                 || self.ask_s3(None).await.is_ok();
         }

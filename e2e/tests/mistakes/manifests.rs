@@ -5,6 +5,8 @@ use routewright_e2e::install::tyk_local::TykEndpoints;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
+use super::logins::AUTHORIZATION;
+
 const GATEWAY_GROUP: &str = "gateway.networking.k8s.io";
 const GATEWAY_API: &str = "gateway.networking.k8s.io/v1";
 const TYK_API: &str = "tyk.tyk.io/v1alpha1";
@@ -39,9 +41,27 @@ pub(super) enum Setup {
     Ingress,
     /// Like `Website`, and a filter demands a key of Tyk.
     PrivateWebsite,
+    /// A route leads to a login before the application. The Gateway demands authentication, and allows logins.
+    Login,
+    /// Like `Website`, behind a login. The Gateway demands nothing, so only the bucket keeps the site private.
+    LoginWebsite,
+    /// The same behind Traefik.
+    LoginIngress,
 }
 
 impl Setup {
+    pub(super) fn has_login(self) -> bool {
+        matches!(self, Self::Login | Self::LoginWebsite | Self::LoginIngress)
+    }
+
+    pub(super) fn is_private(self) -> bool {
+        self == Self::PrivateWebsite || self.has_login()
+    }
+
+    pub(super) fn is_ingress(self) -> bool {
+        matches!(self, Self::Ingress | Self::LoginIngress)
+    }
+
     pub(super) fn is_managed(self) -> bool {
         matches!(self, Self::Managed | Self::BackendTls | Self::ClientCertificates)
     }
@@ -65,6 +85,7 @@ pub(super) enum Piece {
     Gateway,
     ListenerSet,
     Backend,
+    Login,
     Grant,
     Filter,
     AnonymousFilter,
@@ -98,6 +119,8 @@ pub(super) struct Surroundings {
     /// The specs of the Services that lead to the application and to Garage's web port.
     pub(super) application: Value,
     pub(super) web: Value,
+    /// The logins behind Tyk and behind Traefik; empty with Pods.
+    pub(super) logins: Vec<std::net::SocketAddr>,
     pub(super) admin_url: String,
     pub(super) admin_token: String,
     /// `spec.managed` with the images; null without Pods.
@@ -142,15 +165,22 @@ impl Manifests<'_> {
         format!("{}-site", self.name)
     }
 
-    /// The value of the client's key for Tyk.
+    /// The value of the client's key for Tyk, or its password for a login.
     pub(super) fn key(&self) -> String {
+        if self.setup.has_login() {
+            return AUTHORIZATION.to_owned();
+        }
         hex::encode(Sha256::digest(self.name))
     }
 
     pub(super) fn is_website(&self) -> bool {
         matches!(
             self.setup,
-            Setup::Website | Setup::Ingress | Setup::PrivateWebsite
+            Setup::Website
+                | Setup::Ingress
+                | Setup::PrivateWebsite
+                | Setup::LoginWebsite
+                | Setup::LoginIngress
         )
     }
 
@@ -165,6 +195,9 @@ impl Manifests<'_> {
                 return [&edge[..], &[GarageGrant, Filter], &garage, &clients[1..]].concat();
             }
             Setup::Ingress => return [&[IngressClass][..], &garage].concat(),
+            Setup::Login => return [&edge[..], &[Login, Route]].concat(),
+            Setup::LoginWebsite => return [&edge[..], &[GarageGrant, Login], &garage].concat(),
+            Setup::LoginIngress => return [&[IngressClass, Login][..], &garage].concat(),
             Setup::Definition => &[Document, Definition],
             Setup::Anonymous => &[AnonymousFilter, Filter],
             Setup::ListenerSet => &[ListenerSet, Filter],
@@ -222,7 +255,7 @@ impl Manifests<'_> {
         use Piece::*;
         match piece {
             Credential | Certificate | Value | Token | PlaneSecret | KeySecret => ("v1", "Secret"),
-            Entrance | Backend | PlaneService => ("v1", "Service"),
+            Entrance | Backend | Login | PlaneService => ("v1", "Service"),
             Context | GatewayContext => (TYK_API, "OperatorContext"),
             Class => (GATEWAY_API, "GatewayClass"),
             Gateway => (GATEWAY_API, "Gateway"),
@@ -247,6 +280,15 @@ impl Manifests<'_> {
 
     /// Builds a manifest. That of a generated object has only its kind and name.
     pub(super) fn build(&self, piece: Piece) -> Value {
+        let mut object = self.build_without_login(piece);
+        if self.setup.has_login() {
+            self.add_login(piece, &mut object);
+        }
+        object
+    }
+
+    /// Builds the manifest from before the installation had a login. It leads straight to Garage or to the application.
+    pub(super) fn build_without_login(&self, piece: Piece) -> Value {
         use Piece::*;
         let (api, kind) = self.describe(piece);
         let mut object = json!({"apiVersion": api, "kind": kind, "metadata": {"name": self.name(piece)}});
@@ -255,7 +297,7 @@ impl Manifests<'_> {
             Credential | Entrance | Context | Backend | BackendPolicy | Grant | Token | Cluster | GarageGrant
         );
         if !matches!(piece, Class | IngressClass) {
-            let is_there = is_platform || self.setup == Setup::Ingress;
+            let is_there = is_platform || self.setup.is_ingress();
             object["metadata"]["namespace"] = json!(if is_there {
                 &self.around.platform
             } else {
@@ -275,6 +317,36 @@ impl Manifests<'_> {
             merge(&mut object, &body);
         }
         object
+    }
+
+    fn add_login(&self, piece: Piece, object: &mut Value) {
+        let address = self.around.logins[usize::from(self.setup.is_ingress())];
+        let (name, ports) = (
+            self.name(Piece::Login),
+            json!([{"name": "web", "port": address.port()}]),
+        );
+        let backend = json!({"name": name, "port": address.port()});
+        match piece {
+            Piece::Login if self.setup.is_ingress() => {
+                object["spec"] = json!({"clusterIP": address.ip(), "ports": ports})
+            }
+            Piece::Cluster => {
+                object["spec"]["webApi"]["bindPort"] = self.around.web["ports"][0]["port"].clone()
+            }
+            Piece::Login => object["spec"] = json!({"ports": ports}),
+            Piece::Gateway if self.setup == Setup::Login => {
+                object["metadata"]["annotations"] = json!({"routewright.dev/require-authentication": "true", "routewright.dev/allow-login-services": "true"});
+            }
+            Piece::Route => {
+                object["metadata"]["annotations"] = json!({"routewright.dev/login-service": name});
+                object["spec"]["rules"][0]["backendRefs"] = json!([backend]);
+            }
+            Piece::Bucket => {
+                let exposure = &mut object["spec"]["websiteExposure"];
+                (exposure["private"], exposure["backendRef"]) = (json!(true), backend);
+            }
+            _ => {}
+        }
     }
 
     fn build_listeners(&self) -> Value {
@@ -398,6 +470,9 @@ impl Manifests<'_> {
         if self.setup == Setup::Anonymous {
             route["spec"]["rules"][1]["filters"] = self.refer_to(Piece::AnonymousFilter);
         }
+        if self.setup == Setup::Login {
+            route["spec"]["rules"] = json!([open]);
+        }
         if self.setup == Setup::Definition {
             route["spec"]["rules"] = json!([open]);
             route["metadata"] = json!({"annotations": {"routewright.dev/require-authentication": "true"}});
@@ -458,7 +533,7 @@ impl Manifests<'_> {
             Piece::Bucket => {
                 let port = &around.web["ports"][0]["port"];
                 let mut exposure = match self.setup {
-                    Setup::Ingress => {
+                    Setup::Ingress | Setup::LoginIngress => {
                         json!({"backendRef": {"name": SHARED, "port": port}, "ingress": {"ingressClassName": self.name(Piece::IngressClass)}})
                     }
                     _ => json!({

@@ -5,6 +5,7 @@
 //!     UPDATE_DOCS=1 cargo e2e test mistakes the_manual
 
 mod client;
+mod logins;
 mod manifests;
 mod play;
 mod table;
@@ -45,6 +46,9 @@ async fn each_mistake_keeps_serving_or_closes() {
         }
         for row in rows.extract_if(.., |row| row.setup.is_managed() && !venue.has_pods()) {
             say(format!("{}: not played, because it needs Pods", row.title));
+        }
+        for row in rows.extract_if(.., |row| row.setup.has_login() && venue.has_pods()) {
+            say(format!("{}: not played, because its login is no Pod", row.title));
         }
         assert!(!rows.is_empty());
         let shared = venue.start_tyk().await?;

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::client::Client;
 use super::manifests::{Manifests, Piece, merge};
-use super::table::{MISTAKES, Mistake, Outcome, Row};
+use super::table::{Mistake, Outcome, Row, Slip};
 use super::venue::{LIMIT, Venue, is_observed};
 
 const PAUSE: Duration = Duration::from_millis(250);
@@ -180,13 +180,28 @@ impl<'a> Play<'a> {
         Ok(is_served)
     }
 
-    async fn make_invalid(&self, right: Outcome) -> Result<()> {
-        let (good, (_, slip)) = (self.build_subject(), &self.row.slip);
-        if self.is_generated() {
-            return self.venue.patch(&good, slip).await;
-        }
+    async fn make_invalid(&self, slip: &Slip, right: Outcome) -> Result<()> {
+        let good = self.build_subject();
         let mut bad = good.clone();
-        merge(&mut bad, slip);
+        match slip {
+            Slip::Patch(patch) if self.is_generated() => return self.venue.patch(&good, patch).await,
+            Slip::Patch(patch) => merge(&mut bad, patch),
+            Slip::Rollback(patch) => {
+                bad = self.site.borrow().build_without_login(self.row.subject);
+                merge(&mut bad, patch);
+            }
+            Slip::Loss(field) => drop(
+                bad["spec"]["websiteExposure"]
+                    .as_object_mut()
+                    .unwrap()
+                    .remove(*field),
+            ),
+        }
+        if !matches!(slip, Slip::Patch(_)) {
+            self.replace(&bad).await?;
+            self.await_effect(right).await?;
+            return self.replace(&good).await;
+        }
         self.venue.apply(&bad).await?;
         self.await_effect(right).await?;
         self.apply(&[good]).await
@@ -247,10 +262,9 @@ impl<'a> Play<'a> {
     }
 
     /// Writes the whole manifest over the object, so that finalizers, annotations and owners go, as with `kubectl replace`.
-    async fn replace(&self) -> Result<()> {
-        let manifest = self.build_subject();
+    async fn replace(&self, manifest: &Value) -> Result<()> {
         wait::eventually("a replacement without a conflict", LIMIT, || async {
-            let live = self.venue.read(&manifest).await.map_err(|e| e.to_string())?;
+            let live = self.venue.read(manifest).await.map_err(|e| e.to_string())?;
             let (live, mut object) = (live.ok_or("not there")?, manifest.clone());
             if self.is_generated() {
                 object = live.clone();
@@ -273,10 +287,10 @@ impl<'a> Play<'a> {
         match mistake {
             Mistake::AppliedLast => served_early = Some(self.apply_last(right).await?),
             _ if right == Outcome::Impossible => return Ok(None),
-            Mistake::Invalid => self.make_invalid(right).await?,
+            Mistake::Invalid(slip) => self.make_invalid(&self.row.slips[slip].1, right).await?,
             Mistake::Renamed => self.rename().await?,
             Mistake::Deleted => self.delete_and_restore(right).await?,
-            Mistake::Replaced => self.replace().await?,
+            Mistake::Replaced => self.replace(&self.build_subject()).await?,
         }
         self.watch().await?;
         self.await_serving().await?;
@@ -302,7 +316,7 @@ impl<'a> Play<'a> {
 
     async fn play_cells(&self) -> Vec<String> {
         let mut wrong = Vec::new();
-        for ((mistake, title), right) in MISTAKES.into_iter().zip(self.row.outcomes) {
+        for (mistake, title, right) in self.row.list_cells() {
             let cell = format!("{} ({}), {title}", self.row.title, self.row.name);
             match self.play_cell(mistake, right).await {
                 Ok(None) => say(format!("{cell}: {right:?}")),

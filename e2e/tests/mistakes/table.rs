@@ -7,16 +7,17 @@ use super::manifests::{Piece, Setup};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Mistake {
     AppliedLast,
-    Invalid,
+    /// By the row's slip with this index.
+    Invalid(usize),
     Renamed,
     Replaced,
     Deleted,
 }
 
 /// In the order of the columns, which is also the order of play.
-pub(super) const MISTAKES: [(Mistake, &str); 5] = [
+const MISTAKES: [(Mistake, &str); 5] = [
     (Mistake::AppliedLast, "applied last"),
-    (Mistake::Invalid, "made invalid"),
+    (Mistake::Invalid(0), "made invalid"),
     (Mistake::Renamed, "renamed"),
     (Mistake::Replaced, "replaced"),
     (Mistake::Deleted, "deleted and restored"),
@@ -36,20 +37,72 @@ pub(super) enum Outcome {
 
 use Outcome::{Closes, Impossible, Keeps, Returns};
 
+/// A way to make an object invalid.
+pub(super) enum Slip {
+    /// The user applies the manifest with this merge patch.
+    Patch(Value),
+    /// The user replaces the object by its manifest from before the login, with this merge patch.
+    Rollback(Value),
+    /// The user replaces the object by its manifest without this field of `spec.websiteExposure`.
+    Loss(&'static str),
+}
+
 pub(super) struct Row {
     /// Begins the names of its objects.
     pub(super) name: &'static str,
     pub(super) title: &'static str,
     pub(super) setup: Setup,
     pub(super) subject: Piece,
-    /// The slip in words, and as a merge patch.
-    pub(super) slip: (&'static str, Value),
+    /// Each with its words. They play in turn, and have the same outcome.
+    pub(super) slips: Vec<(&'static str, Slip)>,
     pub(super) outcomes: [Outcome; 5],
+}
+
+impl Row {
+    /// Lists the mistakes in the order of play, each with its words and its outcome.
+    pub(super) fn list_cells(&self) -> Vec<(Mistake, &'static str, Outcome)> {
+        let mut cells = Vec::new();
+        for ((mistake, title), right) in MISTAKES.into_iter().zip(self.outcomes) {
+            if let Mistake::Invalid(_) = mistake {
+                let slips = self.slips.iter().enumerate();
+                cells.extend(slips.map(|(index, (what, _))| (Mistake::Invalid(index), *what, right)));
+            } else {
+                cells.push((mistake, title, right));
+            }
+        }
+        cells
+    }
+}
+
+#[rustfmt::skip]
+fn list_login_rows() -> Vec<Row> {
+    let row = |name, title, setup, subject, slips, outcomes| Row { name, title, setup, subject, slips, outcomes };
+    let annotate = |name: &str, value: &str| json!({"metadata": {"annotations": {format!("routewright.dev/{name}"): value}}});
+    let expose = |exposure: Value| json!({"spec": {"websiteExposure": exposure}});
+    let older = || ("replaced by the manifest from before the login", Slip::Rollback(json!({})));
+    let of_site = || vec![("no `backendRef`", Slip::Loss("backendRef")), older(), ("names Garage", Slip::Rollback(expose(json!({"private": true}))))];
+    let foreign = Slip::Patch(expose(json!({"backendRef": {"namespace": "default"}})));
+    let site = [Closes, Keeps, Returns, Keeps, Closes];
+    let withdrawn = [Closes, Closes, Keeps, Keeps, Closes];
+    vec![
+        row("l-site", "GarageBucket with a login", Setup::LoginWebsite, Piece::Bucket, of_site(), site),
+        row("l-ingress", "the same on an Ingress", Setup::LoginIngress, Piece::Bucket, of_site(), site),
+        row("l-mark", "the same with other slips", Setup::LoginWebsite, Piece::Bucket, vec![("no `private`", Slip::Loss("private")), ("another tenant's login", foreign)], site),
+        row("l-service", "Service of a site's login", Setup::LoginWebsite, Piece::Login,
+            vec![("another port", Slip::Patch(json!({"spec": {"ports": [{"name": "typo", "port": 81}]}})))], withdrawn),
+        row("l-route", "HTTPRoute with a login", Setup::Login, Piece::Route, vec![
+            ("leads to the application", Slip::Rollback(annotate("login-service", "l-route-login"))),
+            ("the annotation names another tenant's Service", Slip::Patch(annotate("login-service", "default/l-route-login"))),
+            older(),
+        ], withdrawn),
+        row("l-consent", "Gateway that allows logins", Setup::Login, Piece::Gateway,
+            vec![("the annotation says yes", Slip::Patch(annotate("allow-login-services", "yes")))], withdrawn),
+    ]
 }
 
 #[rustfmt::skip]
 pub(super) fn list_rows() -> Vec<Row> {
-    let row = |name, title, setup, subject, slip, outcomes| Row { name, title, setup, subject, slip, outcomes };
+    let row = |name, title, setup, subject, (what, patch), outcomes| Row { name, title, setup, subject, slips: vec![(what, Slip::Patch(patch))], outcomes };
     let spec = |what, spec: Value| (what, json!({"spec": spec}));
     let entry = |what, key: &str, text: &str| (what, json!({"stringData": {key: text}}));
     let no_context = || spec("names a missing context", json!({"parametersRef": {"name": "typo"}}));
@@ -61,7 +114,7 @@ pub(super) fn list_rows() -> Vec<Row> {
     let withdrawn = [Closes, Closes, Keeps, Keeps, Closes];
     let revoked = [Closes, Keeps, Keeps, Keeps, Closes];
     let generated = [Impossible, Returns, Impossible, Keeps, Returns];
-    vec![
+    let mut rows = vec![
         row("class", "GatewayClass", Setup::OwnTyk, Piece::Class, no_context(), lasting),
         row("context", "OperatorContext of a class", Setup::OwnTyk, Piece::Context, spec("no URL", json!({"env": {"url": "tyk"}})), lasting),
         row("credential", "Secret of a context", Setup::OwnTyk, Piece::Credential, entry("a wrong credential", "TYK_AUTH", "typo"), lasting),
@@ -103,7 +156,9 @@ pub(super) fn list_rows() -> Vec<Row> {
         row("login", "AuthenticationFilter of a website", Setup::PrivateWebsite, Piece::Filter, spec("an unknown field", json!({"apiKey": {"heder": "X-Key"}})), withdrawn),
         row("ingress", "generated Ingress", Setup::Ingress, Piece::WebsiteIngress, spec("names a missing class", json!({"ingressClassName": "typo"})), generated),
         row("door", "IngressClass", Setup::Ingress, Piece::IngressClass, spec("names missing parameters", json!({"parameters": {"kind": "Typo", "name": "typo"}})), revoked),
-    ]
+    ];
+    rows.extend(list_login_rows());
+    rows
 }
 
 /// Renders the table of the manual.
@@ -119,7 +174,10 @@ pub(super) fn render(rows: &[Row]) -> String {
                 Impossible => "–",
             };
             match mistake {
-                Mistake::Invalid => format!("{result} ({})", row.slip.0),
+                Mistake::Invalid(_) => format!(
+                    "{result} ({})",
+                    Vec::from_iter(row.slips.iter().map(|slip| slip.0)).join("; ")
+                ),
                 _ => result.to_owned(),
             }
         });

@@ -3,7 +3,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::convert::Infallible;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
 use hyper::service::service_fn;
@@ -11,6 +11,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto;
 use routewright_e2e::base::wait;
 use routewright_e2e::install::garage::{ADMIN, Garage, GarageOptions, WEB};
+use routewright_e2e::install::neighbours::login_proxy::LoginProxy;
 use routewright_e2e::install::operator::Operator;
 use routewright_e2e::install::tyk::{self, Tyk, Which};
 use routewright_e2e::install::tyk_local::{self, TykEndpoints};
@@ -21,6 +22,7 @@ use routewright_e2e::{Cluster, Result, Scenario, cluster::Namespace};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
+use super::logins;
 use super::manifests::{DOMAIN, Manifests, Piece, SHARED, Surroundings};
 
 /// The application's answer: one empty message of gRPC.
@@ -35,6 +37,7 @@ pub(super) struct Venue {
     pub(super) garage: Garage,
     pub(super) traefik: SocketAddr,
     _operator: Operator,
+    _logins: Vec<LoginProxy>,
     /// How many edits of the sentinel Tyk has confirmed.
     pub(super) beats: Cell<usize>,
     apps: Stage,
@@ -91,11 +94,16 @@ impl Venue {
         let (mut managed, mut web) = (Value::Null, json!({"app.kubernetes.io/name": "garage"}));
         let backend = rcgen::generate_simple_self_signed([format!("*.{platform}.svc")]).unwrap();
         let (garage, traefik, application);
+        let mut logins = Vec::new();
         if let Some(plane) = cluster.control_plane() {
             // There is no DNS here, and names below `localhost` lead to loopback.
             values["clusterDomain"] = json!("localhost");
             (garage, traefik) = (Garage::local(DOMAIN).await?, traefik::start(plane)?.http);
-            (application, web) = (build_service(Value::Null, start_application().await), Value::Null);
+            let port = start_application().await;
+            (application, web) = (build_service(Value::Null, port), Value::Null);
+            for ip in [Ipv4Addr::LOCALHOST, logins::INGRESS_IP] {
+                logins.push(logins::start(ip, garage.address(WEB), port)?);
+            }
         } else {
             cluster.own_node()?;
             cluster.gateway_crds("standard").await?;
@@ -126,6 +134,7 @@ impl Venue {
             apps: s.ns().to_owned(),
             platform: platform.name().to_owned(),
             application,
+            logins: logins.iter().map(|one| one.address).collect(),
             web: build_service(web, garage.address(WEB).port()),
             admin_url: format!("http://{}", garage.address(ADMIN)),
             admin_token: garage.token().to_owned(),
@@ -135,6 +144,7 @@ impl Venue {
         };
         let venue = Self {
             _operator: Operator::process(cluster, values).await?,
+            _logins: logins,
             apps: Stage::new(s).await?,
             platform: Stage::in_namespace(s, platform.name()).await?,
             beats: Cell::default(),

@@ -106,7 +106,7 @@ async fn cook(platform: &Platform, heading: &str, bucket: &str, files: &[(&str, 
     upload(platform, &alias, files).await;
 }
 
-async fn upload(platform: &Platform, alias: &str, files: &[(&str, &str)]) {
+pub(crate) async fn upload(platform: &Platform, alias: &str, files: &[(&str, &str)]) {
     let garage = &platform.garage;
     let key = garage.create_key(alias).await.unwrap();
     garage

@@ -2,7 +2,9 @@
 
 pub mod acme;
 pub mod argo_cd;
+pub mod chromium;
 pub mod keycloak;
+pub mod login_proxy;
 mod network;
 
 use std::fs;

@@ -73,8 +73,8 @@ hooksRunBy: helm
 # Namespaces to look at; all when empty. With a list, rights on objects of a namespace are given in these only, which must exist.
 watchNamespaces: []
 
-# DNS domain of the cluster.
-clusterDomain: cluster.local
+# DNS domain of the cluster; the operator finds it when empty.
+clusterDomain: ""
 
 # Reconciles at once per controller, 1 to 256; 4 times as many of routes on Tyk, which wait for Tyk together.
 concurrency: 16
@@ -131,9 +131,9 @@ image:
 imagePullSecrets: []
 
 global:
-  # Registry that replaces the one in `image.repository`, e.g. a mirror. A parent chart shares this value with its subcharts.
+  # Registry that replaces the one in `image.repository` and in the default images of managed data planes, e.g. a mirror. A parent chart shares this value with its subcharts.
   imageRegistry: ""
-  # Pull secrets in addition to `imagePullSecrets`: names, or objects with a `name`.
+  # Pull secrets in addition to `imagePullSecrets`, also for managed data planes: names, or objects with a `name`.
   imagePullSecrets: []
 
 # Replicas. More than one needs `leaderElection.enabled`; one acts, the others follow with warm caches.

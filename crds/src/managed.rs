@@ -87,7 +87,7 @@ fn build_schema() -> Value {
             "drainSeconds": number("Seconds for which a terminating Pod of Tyk keeps serving; 10 when left out.", 1..=3600),
             "accessLogs": switch("Tyk logs a line for each request. False when left out."),
             "telemetry": {
-                "description": "Metrics and traces of requests. A Gateway's context overrides each field.",
+                "description": "Metrics and traces of requests. A Gateway's context overrides each field but `credential`.",
                 "type": "object",
                 "properties": {
                     "endpoint": text(
@@ -95,6 +95,14 @@ fn build_schema() -> Value {
                          it is empty or left out."
                     ),
                     "tracePercent": number("Share of the requests that Tyk traces. No traces when 0 or left out.", 0..=100),
+                    "credential": {
+                        "description": "Sent to the class's `endpoint`, and to no other.",
+                        "type": "object",
+                        "properties": {
+                            "secretName": text("Secret in each Gateway's namespace. Its key `credential` holds the header's value."),
+                            "header": text("Name of the header; `Authorization` when left out."),
+                        },
+                    },
                 },
             },
             "maxRequestBytes": number(

@@ -26,6 +26,7 @@ mod login;
 mod mistakes;
 mod neighbours;
 mod node;
+mod odd_clusters;
 mod operator;
 mod prebuilt;
 mod previews;

@@ -61,6 +61,15 @@ rollingUpdate: {{- include "routewright.overlay" (list $defaults $wanted.rolling
 {{- end }}
 {{- end }}
 
+{{/* The names of a list of pull secrets, separated by commas. */}}
+{{- define "routewright.secretNames" -}}
+{{- $names := list }}
+{{- range . }}
+{{- $names = append $names (ternary (dict "name" .) . (kindIs "string" .)).name }}
+{{- end }}
+{{- join "," $names }}
+{{- end }}
+
 {{/* Fields of a PodSpec that are the same in every Pod. */}}
 {{- define "routewright.sharedPodSpec" -}}
 # The operator asks for no Service by a variable.
@@ -119,7 +128,7 @@ hostAliases: {{- toYaml . | nindent 0 }}
     secretKeyRef: {name: {{ quote . }}, key: {{ quote $proxy.credentialsSecret.key }}}
 {{- end }}
 - {name: HTTPS_PROXY, value: {{ quote $url }}}
-- {name: NO_PROXY, value: {{ prepend $proxy.noProxy (printf ".%s" $.Values.clusterDomain) | uniq | join "," | quote }}}
+- {name: NO_PROXY, value: {{ prepend $proxy.noProxy (printf ".%s" ($.Values.clusterDomain | default "cluster.local")) | uniq | join "," | quote }}}
 {{- end }}
 {{- end }}
 

@@ -9,6 +9,12 @@
 {{- end }}
 {{- if .Values.tyk.managed.enabled }}
 - {name: ENABLE_TYK_MANAGED, value: {{ .Values.tyk.managed.enabled | quote }}}
+{{- if .Values.global.imageRegistry }}
+- {name: TYK_IMAGE_REGISTRY, value: {{ .Values.global.imageRegistry | quote }}}
+{{- end }}
+{{- if .Values.global.imagePullSecrets }}
+- {name: TYK_IMAGE_PULL_SECRETS, value: {{ include "routewright.secretNames" .Values.global.imagePullSecrets | quote }}}
+{{- end }}
 {{- end }}
 {{- if .Values.tyk.policies.enabled }}
 - {name: ENABLE_TYK_POLICIES, value: {{ .Values.tyk.policies.enabled | quote }}}

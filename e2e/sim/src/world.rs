@@ -966,6 +966,7 @@ fn options(flags: &Flags) -> Options {
             },
             cluster: Some(CLUSTER.into()),
             record: Some(Key::new(OPERATOR_NAMESPACE, record_name(&flags.instance))),
+            ..controllers::Options::default()
         },
     }
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
+use super::network::Network;
 use crate::base::env::{read_variable, repository};
 use crate::base::error::{Error, IoContext, Result};
 use crate::base::sh::{self, Process, say};
@@ -28,6 +29,8 @@ pub struct Options {
     pub workers: usize,
     /// Services of type `LoadBalancer` get an address.
     pub has_load_balancer: bool,
+    /// The IP families and DNS domains.
+    pub network: Network,
 }
 
 impl Options {
@@ -39,6 +42,7 @@ impl Options {
             keep: false,
             workers: 0,
             has_load_balancer: true,
+            network: Network::default(),
         }
     }
 }

@@ -1,5 +1,6 @@
 //! A kind cluster: its start, its images and its nodes. `keeper` ends it, and `node` enters its network.
 
+use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,6 +11,7 @@ use serde_json::{Value, json};
 
 use super::engine::Engine;
 use super::keeper::{Keeper, Options};
+use super::network::{IpFamily, Network};
 use super::node::{self, Node};
 use crate::base::error::{Error, IoContext, Result};
 use crate::base::net::Forward;
@@ -73,17 +75,52 @@ impl Kind {
         // The API server would create a log that only root can read.
         write("log/audit.log", "")?;
         write("log/policy.yaml", audit::POLICY)?;
-        write("kind.yaml", &build_config(state, options.workers).to_string())?;
+        // The assembled image sets up only IPv4.
+        let needs_plugins = *engine == Engine::Private && options.network.family != IpFamily::Ipv4;
+        for index in (0..=options.workers).filter(|_| needs_plugins) {
+            write(
+                &name_plugins_file(index),
+                &options.network.build_plugins(index).to_string(),
+            )?;
+        }
+        write(
+            "kind.yaml",
+            &build_config(state, options, needs_plugins).to_string(),
+        )?;
         // kind must not go on creating nodes after the keeper has deleted them.
         let mut create = self.command(["setpriv", "--pdeathsig", "KILL", "kind", "create", "cluster"]);
         create.args(["--name", self.name(), "--image", engine.node_image(), "--config"]);
         create.arg(state.join("kind.yaml"));
         sh::run(create)?;
+        if needs_plugins {
+            self.route_pods(&options.network)?;
+        }
         self.write_kubeconfig(node::KUBECONFIG, Some(node::API_SERVER))?;
-        write(node::RESOLVER_FILE, node::RESOLVER)?;
+        write(node::RESOLVER_FILE, &options.network.build_resolver())?;
         self.kubectl("wait nodes --all --for=condition=Ready --timeout=300s")?;
         self.kubectl("-n kube-system rollout status deploy/coredns --timeout=300s")
             .map(drop)
+    }
+
+    /// Gives each node a route to the Pods of the others.
+    fn route_pods(&self, network: &Network) -> Result<()> {
+        let listed = sh::run(self.command(["kind", "get", "nodes", "--name", self.name()]))?;
+        // Sorted, the names have the order of the configuration.
+        let nodes = BTreeSet::from_iter(listed.lines());
+        for (index, node) in nodes.iter().copied().enumerate() {
+            for range in network.list_ranges(index) {
+                let format = format!(
+                    "--format={{{{.NetworkSettings.Networks.kind.{}}}}}",
+                    range.address_field
+                );
+                let address = sh::run(self.command(["docker", "inspect", &format, node]))?;
+                for other in nodes.iter().copied().filter(|other| *other != node) {
+                    let words = format!("docker exec {other} ip route add {} via {address}", range.subnet);
+                    sh::run(self.command(words.split_whitespace()))?;
+                }
+            }
+        }
+        Ok(())
     }
 
     fn find_node(mut self) -> Result<Self> {
@@ -231,11 +268,17 @@ impl Kind {
     }
 }
 
-fn build_config(state: &Path, workers: usize) -> Value {
+fn name_plugins_file(node: usize) -> String {
+    format!("node-{node}.conflist")
+}
+
+fn build_config(state: &Path, options: &Options, needs_plugins: bool) -> Value {
+    let network = &options.network;
     // Without an election, the controllers outlast a frozen API server. The rest shortens the waits of scenarios.
     let patches = [
         json!({
             "kind": "ClusterConfiguration",
+            "networking": {"dnsDomain": network.domain},
             "apiServer": {
                 "extraArgs": {
                     "audit-policy-file": "/audit/policy.yaml", "audit-log-path": "/audit/audit.log", "audit-log-maxsize": "4000",
@@ -250,10 +293,18 @@ fn build_config(state: &Path, workers: usize) -> Value {
         json!({"kind": "KubeProxyConfiguration", "nftables": {"minSyncPeriod": "100ms"}}),
     ];
     let audit = json!({"hostPath": state.join("log"), "containerPath": "/audit"});
-    let mut nodes = vec![json!({"role": "control-plane", "extraMounts": [audit]})];
-    nodes.resize(1 + workers, json!({"role": "worker"}));
+    let nodes = Value::from_iter((0..=options.workers).map(|index| {
+        // containerd takes the first file of the folder.
+        let plugins = json!({"hostPath": state.join(name_plugins_file(index)), "containerPath": "/etc/cni/net.d/00.conflist"});
+        let mounts = (index == 0).then_some(&audit).into_iter().chain(needs_plugins.then_some(&plugins));
+        json!({"role": if index == 0 { "control-plane" } else { "worker" }, "extraMounts": Vec::from_iter(mounts)})
+    }));
+    let networking = json!({
+        "kubeProxyMode": "nftables", "ipFamily": network.family, "apiServerAddress": node::API_SERVER.ip(),
+        "dnsSearch": network.search_domain.map(|domain| [domain]),
+    });
     json!({
         "kind": "Cluster", "apiVersion": "kind.x-k8s.io/v1alpha4", "nodes": nodes,
-        "networking": {"kubeProxyMode": "nftables"}, "kubeadmConfigPatches": patches.map(|patch| patch.to_string()),
+        "networking": networking, "kubeadmConfigPatches": patches.map(|patch| patch.to_string()),
     })
 }

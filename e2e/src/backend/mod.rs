@@ -6,6 +6,7 @@ pub mod engine;
 pub mod external;
 pub mod keeper;
 pub mod kind;
+pub mod network;
 pub mod node;
 pub(crate) mod processes;
 pub mod services;

@@ -15,8 +15,6 @@ pub(super) const API_SERVER: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::L
 /// The administrator's kubeconfig with that address, in the cluster's folder.
 pub(super) const KUBECONFIG: &str = "admin.kubeconfig";
 pub(super) const RESOLVER_FILE: &str = "resolv.conf";
-pub(super) const RESOLVER: &str = "nameserver 10.96.0.10\nsearch default.svc.cluster.local svc.cluster.local cluster.local\n\
-                                   options ndots:5 timeout:1 attempts:2\n";
 
 /// The node of the control plane.
 #[derive(Debug)]

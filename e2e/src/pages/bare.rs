@@ -91,7 +91,7 @@ pub async fn load_for_garage(cluster: &'static Cluster) -> Result<()> {
 /// # Errors
 /// When an image cannot be made, or `TYK_OSS_CHART` is set without a gateway.
 pub async fn load_for_tyk(cluster: &'static Cluster) -> Result<()> {
-    cluster.load_part(Part::GatewayApi).await?;
+    cluster.load_part(Part::Echo).await?;
     blocking(move || match (tyk_chart::find(), Which::given()?) {
         (None, _) => {
             // The stand-in needs no Redis, so a process that sleeps takes its place.
@@ -118,7 +118,7 @@ pub async fn load_for_tyk(cluster: &'static Cluster) -> Result<()> {
 /// # Errors
 /// When an image cannot be made or loaded.
 pub async fn load_for_managed(cluster: &'static Cluster) -> Result<()> {
-    cluster.load_part(Part::GatewayApi).await?;
+    cluster.load_part(Part::Echo).await?;
     let which = Which::given()?.unwrap_or(Which::Double);
     let settings = tyk_managed::load_images(cluster, which).await?;
     // Without a local image, the nodes pull Valkey.

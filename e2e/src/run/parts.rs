@@ -174,6 +174,7 @@ pub(super) static PARTS: [SuitePart; 18] = [
         scenarios("mistakes::each").with(PREBUILT_GARAGE),
         scenarios("tyk_access::"),
         scenarios("tyk_backup::"),
+        scenarios("odd_clusters::"),
         scenarios("tyk_production::"),
         tests("tyk", "").busy(),
         tests("sync", "real::"),

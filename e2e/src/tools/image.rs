@@ -25,6 +25,8 @@ pub const PREBUILT_GARAGE: &str = "routewright.test/garage:prebuilt";
 pub const OPENID_PROVIDER: &str = "routewright.test/openid-provider:built";
 /// Prometheus.
 pub const PROMETHEUS: &str = "routewright.test/prometheus:built";
+/// The enforcer of NetworkPolicies.
+pub const POLICY_ENFORCER: &str = "routewright.test/policy-enforcer:built";
 /// The echo server.
 pub const TESTAPP: &str = "routewright.test/testapp:1";
 /// Garage.
@@ -359,7 +361,8 @@ pub fn of_part(tools: &Tools, part: Part) -> Result<PathBuf> {
         Part::EnvoyGateway => Image::new(ENVOY_GATEWAY)
             .program(&file, "/envoy-gateway")
             .ca_certificates(),
-        Part::GatewayApi => Image::new(ECHO)
+        Part::PolicyEnforcer => Image::new(POLICY_ENFORCER).program(&file, "/enforcer").user(""),
+        Part::GatewayApi | Part::Echo => Image::new(ECHO)
             .also("registry.k8s.io/gateway-api/echo-basic:v1.6.0-dev.2")
             .also("registry.k8s.io/gateway-api/echo-basic:v1.6.0-dev.3")
             .program(&tools.program(part, "echo-basic")?, "/echo-basic")

@@ -24,6 +24,8 @@ pub const ENVOY_GATEWAY: &str = "v1.9.1";
 const OIDC: &str = "v3.53.0";
 /// The package of Prometheus, whose version its module folder pins.
 const PROMETHEUS: &str = "github.com/prometheus/prometheus/cmd/prometheus";
+const ECHO: &str = "sigs.k8s.io/gateway-api/conformance/echo-basic";
+const POLICY_ENFORCER: &str = "v0.8.0";
 const ACTIONLINT: &str = "v1.7.12";
 /// Version of kind. A later one may drop cgroup v1.
 pub(super) const KIND: &str = "v0.32.0";
@@ -63,6 +65,10 @@ pub enum Part {
     Actionlint,
     /// The conformance suite of Gateway API, unmodified, and the echo server that it sends requests to.
     GatewayApi,
+    /// That echo server alone, which builds much faster.
+    Echo,
+    /// kube-network-policies, which enforces NetworkPolicies.
+    PolicyEnforcer,
     /// Envoy Gateway, a peer of the benchmarks.
     EnvoyGateway,
     /// The example server of the library zitadel/oidc, as an OpenID provider.
@@ -113,7 +119,7 @@ pub(super) enum Step {
 
 impl Part {
     /// Every part.
-    pub const ALL: [Part; 19] = [
+    pub const ALL: [Part; 21] = [
         Part::Kind,
         Part::NodeImage,
         Part::Kubectl,
@@ -129,6 +135,8 @@ impl Part {
         Part::Lua,
         Part::Actionlint,
         Part::GatewayApi,
+        Part::Echo,
+        Part::PolicyEnforcer,
         Part::EnvoyGateway,
         Part::Valkey,
         Part::OpenIdProvider,
@@ -154,6 +162,8 @@ impl Part {
             Part::Lua => "lua",
             Part::Actionlint => "actionlint",
             Part::GatewayApi => "gateway-api",
+            Part::Echo => "echo",
+            Part::PolicyEnforcer => "policy-enforcer",
             Part::EnvoyGateway => "envoy-gateway",
             Part::OpenIdProvider => "openid-provider",
             Part::Prometheus => "prometheus",
@@ -179,6 +189,8 @@ impl Part {
             Part::Lua => &["glua"],
             Part::Actionlint => &["actionlint"],
             Part::GatewayApi => &["conformance.test", "echo-basic"],
+            Part::Echo => &["echo-basic"],
+            Part::PolicyEnforcer => &["cmd"],
             Part::EnvoyGateway => &["envoy-gateway"],
             Part::OpenIdProvider => &["server"],
             Part::Prometheus => &["prometheus"],
@@ -189,7 +201,7 @@ impl Part {
     pub fn minutes(self) -> u32 {
         match self {
             Part::ApiServer | Part::Garage | Part::EnvoyGateway => 6,
-            Part::Contour | Part::GatewayApi | Part::NodeImage | Part::Prometheus => 3,
+            Part::Contour | Part::GatewayApi | Part::NodeImage | Part::Prometheus | Part::PolicyEnforcer => 3,
             _ => 1,
         }
     }
@@ -208,7 +220,7 @@ impl Part {
     /// Returns the folder in e2e/tools that has this part's sources.
     pub(super) fn source_folder(self) -> &'static str {
         match self {
-            Part::ApiServer | Part::GatewayApi => "kubernetes",
+            Part::ApiServer | Part::GatewayApi | Part::Echo => "kubernetes",
             _ => self.name(),
         }
     }
@@ -275,8 +287,10 @@ impl Part {
                     package: "sigs.k8s.io/gateway-api/conformance",
                     output: "conformance.test",
                 },
-                go(&["sigs.k8s.io/gateway-api/conformance/echo-basic"], String::new()),
+                go(&[ECHO], String::new()),
             ],
+            Part::Echo => vec![go(&[ECHO], String::new())],
+            Part::PolicyEnforcer => vec![install("sigs.k8s.io/kube-network-policies/cmd", POLICY_ENFORCER)],
             Part::EnvoyGateway => vec![go(
                 &["github.com/envoyproxy/gateway/cmd/envoy-gateway"],
                 String::new(),

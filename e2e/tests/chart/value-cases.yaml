@@ -170,6 +170,8 @@
 
 - base: {tyk: {managed: {enabled: true}}}
   values:
+    global.imageRegistry: {set: mirror.test, at: [operator/spec/containers/0/env], has: [{name: TYK_IMAGE_REGISTRY, value: mirror.test}]}
+    global.imagePullSecrets: {set: [a, {name: b}], at: [operator/spec/containers/0/env], has: [{name: TYK_IMAGE_PULL_SECRETS, value: "a,b"}]}
     tyk.managed.className: {set: edge, at: [GatewayClass/metadata/name]}
     tyk.managed.gatewayNamespaces: {set: [a, b], at: [GatewayClass/metadata/annotations], has: {routewright.dev/gateway-namespaces: "a,b"}}
     tyk.managed.replicas: {set: 5, at: [OperatorContext/spec/managed/replicas]}

@@ -82,6 +82,7 @@ pub(super) enum Piece {
     ClientAuthority,
     BackendAuthority,
     BackendPolicy,
+    ReceiverSecret,
     Gateway,
     ListenerSet,
     Backend,
@@ -203,6 +204,7 @@ impl Manifests<'_> {
             Setup::ListenerSet => &[ListenerSet, Filter],
             Setup::Https => &[Certificate, Filter],
             Setup::OwnTyk => &[Credential, Entrance, Context, Class, Filter],
+            Setup::Managed if self.subject == ReceiverSecret => &[ReceiverSecret, Context, Class, Filter],
             Setup::Managed => &[Context, Class, Filter],
             Setup::BackendTls => &[BackendAuthority, Context, Class, BackendPolicy, Filter],
             Setup::ClientCertificates => &[Context, Class, Certificate, ClientAuthority, Filter],
@@ -254,7 +256,9 @@ impl Manifests<'_> {
     fn describe(&self, piece: Piece) -> (&'static str, &'static str) {
         use Piece::*;
         match piece {
-            Credential | Certificate | Value | Token | PlaneSecret | KeySecret => ("v1", "Secret"),
+            Credential | Certificate | Value | Token | PlaneSecret | KeySecret | ReceiverSecret => {
+                ("v1", "Secret")
+            }
             Entrance | Backend | Login | PlaneService => ("v1", "Service"),
             Context | GatewayContext => (TYK_API, "OperatorContext"),
             Class => (GATEWAY_API, "GatewayClass"),
@@ -417,6 +421,12 @@ impl Manifests<'_> {
             }
             Piece::Entrance => {
                 json!({"ports": [{"name": "http", "port": 80}, {"name": "https", "port": 443}]})
+            }
+            Piece::ReceiverSecret => return Some(json!({"stringData": {"credential": "Bearer right"}})),
+            Piece::Context if self.subject == Piece::ReceiverSecret => {
+                let mut managed = around.managed.clone();
+                managed["telemetry"] = json!({"endpoint": "http://127.0.0.1:1", "credential": {"secretName": self.name(self.subject)}});
+                json!({"managed": managed})
             }
             Piece::Context if is_managed => json!({"managed": around.managed}),
             Piece::Context => json!({

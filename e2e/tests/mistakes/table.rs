@@ -141,6 +141,7 @@ pub(super) fn list_rows() -> Vec<Row> {
         row("m-plane", "managed: OperatorContext of a Gateway", Setup::Managed, Piece::GatewayContext, spec("an invalid IP range", json!({"managed": {"service": {"loadBalancerSourceRanges": ["typo"]}}})), lasting),
         row("m-tls", "managed: BackendTLSPolicy", Setup::BackendTls, Piece::BackendPolicy, spec("another hostname", json!({"validation": {"hostname": "typo.test"}})), withdrawn),
         row("m-clients", "managed: ConfigMap with the clients' CA", Setup::ClientCertificates, Piece::ClientAuthority, ("no PEM", json!({"data": {"ca.crt": "typo"}})), withdrawn),
+        row("m-otlp", "managed: Secret of a receiver", Setup::Managed, Piece::ReceiverSecret, entry("a wrong credential", "credential", "typo"), lasting),
         row("m-pods", "managed: generated Deployment", Setup::Managed, Piece::PlaneDeployment, spec("no replicas", json!({"replicas": 0})), generated),
         row("m-service", "managed: generated Service", Setup::Managed, Piece::PlaneService, spec("another selector", json!({"selector": {"routewright.dev/data-plane": "typo"}})), generated),
         row("m-secret", "managed: generated Secret", Setup::Managed, Piece::PlaneSecret, entry("another credential", "TYK_AUTH", "typo"), generated),

@@ -93,7 +93,10 @@ fn is_internal(host: &str) -> bool {
         Ok(IpAddr::V6(ip)) => ip.is_unique_local() || ip.is_unicast_link_local(),
         Err(_) => {
             let is_service = host.split('.').skip(2).any(|label| label == "svc");
-            !host.contains('.') || is_service || host.ends_with(".cluster.local")
+            let mut domains = super::resolver::find_cluster_domain()
+                .into_iter()
+                .chain(["cluster.local"]);
+            !host.contains('.') || is_service || domains.any(|domain| host.ends_with(&format!(".{domain}")))
         }
     }
 }

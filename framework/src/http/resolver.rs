@@ -34,14 +34,7 @@ impl PodResolver {
     }
 
     fn parse(resolv_conf: &str, hosts: &str) -> Option<Self> {
-        let search = resolv_conf
-            .lines()
-            .rev()
-            .find_map(|line| line.strip_prefix("search"))?;
-        let domains = search
-            .split_whitespace()
-            .map(|domain| domain.trim_end_matches('.'));
-        let domains: Vec<&str> = domains.filter(|domain| !domain.is_empty()).collect();
+        let domains = list_search_domains(resolv_conf);
         let &[namespace, services, cluster, _, ..] = domains.as_slice() else {
             return None;
         };
@@ -68,6 +61,35 @@ impl PodResolver {
             .map(|domain| format!("{name}.{domain}."));
         in_cluster.chain([format!("{name}.")]).collect()
     }
+}
+
+fn list_search_domains(resolv_conf: &str) -> Vec<&str> {
+    let search = resolv_conf
+        .lines()
+        .rev()
+        .find_map(|line| line.strip_prefix("search"));
+    let domains = search
+        .unwrap_or_default()
+        .split_whitespace()
+        .map(|domain| domain.trim_end_matches('.'));
+    domains.filter(|domain| !domain.is_empty()).collect()
+}
+
+/// Returns the cluster's DNS domain, from the search domains that the kubelet gave this Pod. `None` outside a Pod, and in a Pod
+/// that does not use the cluster's DNS.
+pub fn find_cluster_domain() -> Option<&'static str> {
+    static FOUND: LazyLock<Option<String>> =
+        LazyLock::new(|| parse_cluster_domain(&fs::read_to_string("/etc/resolv.conf").ok()?));
+    FOUND.as_deref()
+}
+
+fn parse_cluster_domain(resolv_conf: &str) -> Option<String> {
+    let &[namespace, services, cluster, ..] = list_search_domains(resolv_conf).as_slice() else {
+        return None;
+    };
+    let is_of_kubelet = namespace.split_once('.')?.1 == services && services.strip_prefix("svc.")? == cluster;
+    let domain = cluster.to_ascii_lowercase();
+    (is_of_kubelet && domain.split('.').all(crate::dns::is_dns_label)).then_some(domain)
 }
 
 /// Resolves a host as the clients of [`build_client`](super::build_client) do.
@@ -124,6 +146,24 @@ mod tests {
             assert_eq!(
                 resolver.list_candidates(name),
                 expected.map(|end| format!("{name}{end}"))
+            );
+        }
+    }
+
+    #[test]
+    fn only_the_search_domains_of_a_kubelet_name_the_clusters_domain() {
+        for (resolv_conf, domain) in [
+            (CLUSTER, Some("k8s.test")),
+            ("search a.svc.Corp. svc.Corp. Corp. home.test", Some("corp")),
+            ("search office.test svc.corp.test corp.test", None),
+            ("search a.svc.x_y svc.x_y x_y", None),
+            ("search home.test", None),
+            ("", None),
+        ] {
+            assert_eq!(
+                parse_cluster_domain(resolv_conf).as_deref(),
+                domain,
+                "{resolv_conf}"
             );
         }
     }

@@ -513,8 +513,24 @@ spec:
                     - ClusterIP
                     type: string
                   telemetry:
-                    description: Metrics and traces of requests. A Gateway's context overrides each field.
+                    description: >-
+                      Metrics and traces of requests. A Gateway's context overrides each field but
+                      `credential`.
                     properties:
+                      credential:
+                        description: Sent to the class's `endpoint`, and to no other.
+                        properties:
+                          header:
+                            description: Name of the header; `Authorization` when left out.
+                            maxLength: 512
+                            type: string
+                          secretName:
+                            description: >-
+                              Secret in each Gateway's namespace. Its key `credential` holds the header's
+                              value.
+                            maxLength: 512
+                            type: string
+                        type: object
                       endpoint:
                         description: >-
                           Base URL of an OTLP/HTTP receiver, such as `http://collector.monitoring:4318`.

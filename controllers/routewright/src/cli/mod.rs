@@ -2,6 +2,7 @@
 
 pub mod check;
 pub mod cleanup;
+mod cluster_domain;
 pub mod collect;
 pub mod connect;
 pub mod crds;
@@ -108,6 +109,7 @@ fn build_command() -> clap::Command {
     Cli::command()
         .bin_name(plugin::program_name())
         .mut_subcommands(|command| {
+            let command = cluster_domain::set_default(command);
             examples::add_examples(command, plugin::program_name()).mut_args(|flag| {
                 let value = flag.get_env().and_then(std::env::var_os);
                 match value.is_some_and(|value| value.is_empty()) {

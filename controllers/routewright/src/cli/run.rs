@@ -8,6 +8,7 @@ use kube::Client;
 use reconcile_kit::{
     cache::Scope,
     dns::is_dns_label,
+    http::find_cluster_domain,
     run::{
         LeaseTiming,
         probes::{Endpoint, ServeError},
@@ -15,12 +16,19 @@ use reconcile_kit::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{connect, failure::Failure, logging, namespaces::WatchNamespaces};
+use super::{cluster_domain, connect, failure::Failure, logging, namespaces::WatchNamespaces};
 use crate::app::{self, Options, Overrides};
 use crate::telemetry::traces::{Traces, environment};
 use routewright_garage::admin::AdminHttp;
 use routewright_garage::facts::guards::{self, Guards};
-use routewright_tyk::{self as tyk, controllers, objects::Key};
+use routewright_tyk::{
+    self as tyk,
+    controllers::{
+        self,
+        managed::{ImageSource, PlaneDefaults},
+    },
+    objects::Key,
+};
 
 /// Flags of `run`.
 #[derive(Args, Clone, Debug)]
@@ -85,11 +93,24 @@ pub struct RunArgs {
     #[arg(long, env = "TYK_CLUSTER_ID", value_name = "ID")]
     pub tyk_cluster_id: Option<String>,
 
+    /// Registry that replaces docker.io in the default images of managed data planes.
+    #[arg(long, env = "TYK_IMAGE_REGISTRY", value_name = "REGISTRY")]
+    pub tyk_image_registry: Option<String>,
+
+    /// Pull secrets of managed data planes, separated by commas. Each Gateway's namespace needs them.
+    #[arg(
+        long,
+        env = "TYK_IMAGE_PULL_SECRETS",
+        value_name = "NAMES",
+        value_delimiter = ','
+    )]
+    pub tyk_image_pull_secrets: Vec<String>,
+
     /// The watched namespaces.
     #[command(flatten)]
     pub namespaces: WatchNamespaces,
 
-    /// DNS domain of the cluster.
+    /// DNS domain of the cluster. In a Pod, the default is the domain that the kubelet gave it.
     #[arg(
         long,
         env = "CLUSTER_DOMAIN",
@@ -352,6 +373,11 @@ impl RunArgs {
                 has_policies: self.enable_tyk_policies,
             },
             cluster: cluster.map(str::to_owned),
+            planes: PlaneDefaults {
+                search_domain: find_cluster_domain().map(str::to_owned),
+                images: ImageSource::new(self.tyk_image_registry.as_deref(), &self.tyk_image_pull_secrets)
+                    .map_err(Failure::usage)?,
+            },
             record: Some(Key::new(
                 &self.pod_namespace,
                 tyk::contexts::record_name(&self.instance),
@@ -417,6 +443,7 @@ pub async fn run(args: RunArgs) -> Result<(), Failure> {
         .map_err(|error| Failure::other(format!("signals: {error}")))?;
     let traces = Traces::start(&environment, options.extra_ca.as_deref()).map_err(Failure::usage)?;
     let level = logging::start(args.log_format, &args.log_level, traces.as_ref())?;
+    cluster_domain::log_contradiction(&options.cluster_domain);
     let config = connect::config().await?;
     let unusable =
         |error: kube::Error| Failure::usage(format!("no Kubernetes client: {}", connect::one_line(&error)));
@@ -456,10 +483,9 @@ pub async fn run(args: RunArgs) -> Result<(), Failure> {
     let stop = CancellationToken::new();
     let operator = app::register(operator, &options, Overrides::default())
         .map_err(|error| Failure::usage(error.message))?;
-    let (probe_routes, metric_routes) = (
-        operator.probe_router().merge(logging::router(level)),
-        operator.metrics_router(),
-    );
+    let own_routes = logging::router(level).merge(cluster_domain::router());
+    let probe_routes = operator.probe_router().merge(own_routes);
+    let metric_routes = operator.metrics_router();
     let operator = operator
         .start()
         .map_err(|error| Failure::usage(error.to_string()))?;

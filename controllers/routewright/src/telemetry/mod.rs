@@ -1,5 +1,6 @@
 //! The operator's metric names and traces. No decision of a controller lives here.
 
+mod channel;
 pub mod traces;
 
 use prometheus_client::metrics::{family::Family, gauge::Gauge};

@@ -2,6 +2,7 @@
 //! children are the calls to the API server and to Garage. Nothing is installed where no endpoint is named.
 
 use std::{
+    error::Error as _,
     sync::atomic::{AtomicBool, Ordering},
     time::Duration,
 };
@@ -11,7 +12,7 @@ use opentelemetry::{
     trace::{Link, SpanKind, TraceContextExt, TracerProvider},
 };
 use opentelemetry_otlp::{
-    ExporterBuildError, SpanExporter as OtlpExporter, WithTonicConfig,
+    ExporterBuildError, OTEL_EXPORTER_OTLP_TIMEOUT_DEFAULT, SpanExporter as OtlpExporter, WithTonicConfig,
     tonic_types::transport::{Certificate, ClientTlsConfig},
 };
 use opentelemetry_sdk::{
@@ -26,6 +27,8 @@ use opentelemetry_sdk::{
 use tracing::{Subscriber, level_filters::LevelFilter};
 use tracing_opentelemetry::OpenTelemetrySpanExt;
 use tracing_subscriber::{Layer, filter::Targets, registry::LookupSpan};
+
+use super::channel::open_channel;
 
 /// Name of the span that every trace begins with.
 const ROOT: &str = "reconcile";
@@ -87,6 +90,12 @@ fn is_encrypted(endpoint: &str, env: Env<'_>) -> bool {
     }
 }
 
+fn read_timeout(env: Env<'_>) -> Duration {
+    let names = ["OTEL_EXPORTER_OTLP_TRACES_TIMEOUT", "OTEL_EXPORTER_OTLP_TIMEOUT"];
+    let given = names.into_iter().find_map(|name| env(name)?.parse().ok());
+    given.map_or(OTEL_EXPORTER_OTLP_TIMEOUT_DEFAULT, Duration::from_millis)
+}
+
 /// User and password of an address do not belong into a log.
 fn strip_user(endpoint: &str) -> String {
     let (scheme, rest) = endpoint
@@ -116,10 +125,14 @@ impl Traces {
             return Ok(None);
         };
         let redacted = strip_user(&endpoint);
-        let mut exporter = OtlpExporter::builder().with_tonic();
-        if is_encrypted(&endpoint, env) {
-            exporter = exporter.with_tls_config(build_tls_config(env, extra_ca)?);
-        }
+        let tls = is_encrypted(&endpoint, env).then(|| build_tls_config(env, extra_ca));
+        let channel = open_channel(&endpoint, tls.transpose()?, read_timeout(env)).map_err(|error| {
+            format!(
+                "OTEL_EXPORTER_OTLP_*: {redacted}: {}",
+                error.source().unwrap_or(&error)
+            )
+        })?;
+        let exporter = OtlpExporter::builder().with_tonic().with_channel(channel);
         // Everything else that has a variable is read by the exporter itself.
         let exporter = exporter
             .build()

@@ -78,6 +78,8 @@ pub struct Options {
     /// The ConfigMap that records where OperatorContexts led. `None` keeps the record in memory. Its namespace is
     /// the operator's, to which managed data planes open their API.
     pub record: Option<Key>,
+    /// The defaults of managed data planes.
+    pub planes: managed::PlaneDefaults,
 }
 
 /// Registers the index and the controllers. While the flags are off, they send no request.
@@ -352,7 +354,12 @@ impl Wiring<'_> {
         self.index
             .listen(Box::new(move |changes| enqueue(&queue, &changes.gateways)));
         let namespace = self.options.record.as_ref().map(|key| key.namespace.clone());
-        let controller = ManagedController::new(&self.context, self.index.clone(), namespace);
+        let controller = ManagedController::new(
+            &self.context,
+            self.index.clone(),
+            namespace,
+            self.options.planes.clone(),
+        );
         let builder = self.attach_to_index(operator.controller(controller), &self.caches.gateways);
         let kinds = managed::OWNED.into_iter();
         let owning = kinds.fold(builder, |all, kind| all.owns_kind(kind, |_, _| true));

@@ -63,6 +63,15 @@ pub const H2C_CAVEAT: &str = "Leave it out if a backend speaks HTTP/2 without TL
 /// node's domain answers for `login.example.com`. With fewer, `web.shop` goes to the public domain of that name.
 pub const NDOTS: u8 = 2;
 
+/// The variable that replaces the search domains of a Pod, and so removes those of its node. A wildcard record there would answer
+/// for `example.com` and for every name that does not exist. With the variable, Go leaves lookups to the C library, which reads it.
+pub const SEARCH_VARIABLE: &str = "LOCALDOMAIN";
+
+/// Returns the value of [`SEARCH_VARIABLE`] that keeps the cluster's own search domains.
+pub fn join_search_domains(namespace: &str, cluster_domain: &str) -> String {
+    format!("{namespace}.svc.{cluster_domain} svc.{cluster_domain} {cluster_domain}")
+}
+
 /// The folder of a managed Pod in which Tyk stores policies.
 pub(crate) const POLICIES_PATH: &str = "/var/lib/tyk/policies";
 

@@ -136,6 +136,8 @@ impl ManagedSettings {
         let of_redis = redis
             .entries()
             .filter(|(name, _)| CLASS_REDIS_FIELDS.contains(name));
+        let telemetry = at.field("telemetry");
+        let of_telemetry = telemetry.entries().filter(|(name, _)| *name == "credential");
         let copy = |(name, field): (&str, Field<'_>)| (name.to_owned(), field.value.clone());
         Some(Self {
             tyk: ContainerSettings::read(at),
@@ -156,6 +158,7 @@ impl ManagedSettings {
             is_redis_persistent: read_switch(redis.field("persistent")),
             class_only: of_top
                 .chain(of_redis)
+                .chain(of_telemetry)
                 .map(|(_, field)| field.to_string())
                 .collect(),
         })

@@ -7,6 +7,7 @@ mod definitions;
 mod grants;
 mod listed_settings;
 mod name_lookup;
+mod network;
 mod permissions;
 mod production;
 mod tyk_settings;
@@ -183,6 +184,10 @@ pub fn run_checks(snapshot: &Snapshot, cluster: String, scope: CheckScope<'_>) -
                     .into_iter()
                     .chain(closures::check_closures(snapshot, namespace)),
             ),
+        ),
+        (
+            "Network",
+            network::check_network(snapshot, installations, namespace),
         ),
         (
             "Production",

@@ -1,6 +1,9 @@
-//! Checks that a gateway's Pod tries a full name before its search domains. Pure.
+//! Checks that no search domain of a node answers for the names that a gateway calls. Pure.
 
-use routewright_tyk::{data_plane::tyk_settings::NDOTS, objects::Key};
+use routewright_tyk::{
+    data_plane::tyk_settings::{NDOTS, SEARCH_VARIABLE, join_search_domains},
+    objects::Key,
+};
 use serde_json::Value;
 
 use super::listed_settings::read_variable;
@@ -22,6 +25,19 @@ pub(super) fn judge_ndots(pod: &Value, service: &Key) -> Link {
         "a wildcard record in a node's search domain would take the requests for backends and key sets";
     Link::warning(subject, "SearchDomainsFirst", message).with_remedy(format!(
         "Set the option ndots to {NDOTS} in dnsConfig of the gateway's Pods, or RES_OPTIONS=ndots:{NDOTS} in Tyk's container."
+    ))
+}
+
+/// Warns of a Pod that inherits the search domains of its node.
+pub(super) fn judge_search_domains(pod: &Value, service: &Key) -> Link {
+    let subject = format!("Search domains of {service}");
+    if read_variable(pod, SEARCH_VARIABLE).is_some() || pod.text("spec.dnsPolicy") == "None" {
+        return Link::ok(subject, "none come from the node");
+    }
+    let message = "a wildcard record in a node's search domain would take names with one dot, and names that do not exist";
+    let domains = join_search_domains(&service.namespace, "DOMAIN");
+    Link::warning(subject, "SearchDomainsInherited", message).with_remedy(format!(
+        "Set {SEARCH_VARIABLE}=\"{domains}\" in Tyk's container, with the cluster's domain, such as cluster.local."
     ))
 }
 
@@ -78,9 +94,11 @@ mod tests {
         let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../samples/tyk-oss.values");
         let values: Value = serde_saphyr::from_str(&std::fs::read_to_string(path).unwrap()).unwrap();
         let env = &values["tyk-gateway"]["gateway"]["extraEnvs"];
+        let pod = json!({"spec": {"containers": [{"env": env}]}});
+        assert_eq!(read_ndots(&pod), NDOTS);
         assert_eq!(
-            read_ndots(&json!({"spec": {"containers": [{"env": env}]}})),
-            NDOTS
+            judge_search_domains(&pod, &Key::new("tyk", "gw")).state,
+            Health::Ok
         );
     }
 }

@@ -5,7 +5,7 @@ use serde_json::Value;
 
 use super::{
     listed_settings::{INSPECTION, InspectedTyk, parse_version, read_image_version, read_variable},
-    name_lookup::judge_ndots,
+    name_lookup::{judge_ndots, judge_search_domains},
 };
 use crate::cli::{
     diagnosis::{
@@ -73,7 +73,7 @@ pub(super) fn check_settings(
         version: parse_version(version).or_else(|| read_image_version(pod)),
     };
     links.extend(tyk.check_listed());
-    links.push(judge_ndots(pod, &service));
+    links.extend([judge_ndots(pod, &service), judge_search_domains(pod, &service)]);
     links.extend(judge_configuration(
         configuration,
         spec.at("gateway.hopPort").as_u64(),

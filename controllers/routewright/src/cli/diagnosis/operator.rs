@@ -1,5 +1,6 @@
 //! Finds the installations of Routewright in a cluster, and judges their Pods, leader, controllers and watches.
 
+use reconcile_kit::dns::is_dns_label;
 use routewright_tyk::{CONTROLLER_NAME, Settings, objects::Key};
 use serde::Serialize;
 use serde_json::Value;
@@ -8,7 +9,10 @@ use super::{
     absence::{is_lease_stale, report_no_deployment},
     link::{Health, Link},
 };
-use crate::cli::snapshot::{Fields, Gap, Snapshot, kinds};
+use crate::cli::{
+    cluster_domain,
+    snapshot::{Fields, Gap, Snapshot, kinds},
+};
 
 /// The name of the operator's container, also under `nameOverride`.
 pub const CONTAINER: &str = "routewright";
@@ -283,6 +287,22 @@ impl<'a> Installation<'a> {
         }))
     }
 
+    /// Reads the DNS domain that the leader has found in its Pod.
+    pub fn read_cluster_domain(&self, snapshot: &'a Snapshot) -> Option<&'a str> {
+        let pod = self.find_leader(snapshot).ok()??;
+        let answer = self.read_endpoint(snapshot, pod, "probes", cluster_domain::PATH);
+        answer.ok().filter(|domain| domain.split('.').all(is_dns_label))
+    }
+
+    fn judge_cluster_domain(&self, snapshot: &'a Snapshot) -> Option<Link> {
+        let given = self.setting("CLUSTER_DOMAIN")?;
+        let message = cluster_domain::describe_contradiction(given, self.read_cluster_domain(snapshot)?)?;
+        Some(
+            Link::warning("Cluster domain", "ClusterDomainDiffers", message)
+                .with_remedy(cluster_domain::REMEDY),
+        )
+    }
+
     /// Judges the replicas, the leader, the controllers and the watches.
     pub fn judge(&self, snapshot: &'a Snapshot) -> Vec<Link> {
         self.judge_to(snapshot, Depth::Process)
@@ -294,6 +314,7 @@ impl<'a> Installation<'a> {
             return links;
         }
         links.push(self.judge_leader(snapshot));
+        links.extend(self.judge_cluster_domain(snapshot));
         if depth == Depth::Process {
             match self.read_process(snapshot) {
                 Ok(process) => links.extend(process.iter().flat_map(judge_process)),

@@ -107,6 +107,8 @@ pub const FILTER: ObjectKind = ObjectKind::new(
 );
 /// Ingress
 pub const INGRESS: ObjectKind = ObjectKind::new(NETWORKING, "Ingress", "ingresses");
+/// NetworkPolicy.
+pub const NETWORK_POLICY: ObjectKind = ObjectKind::new(NETWORKING, "NetworkPolicy", "networkpolicies");
 /// IngressClass
 pub const INGRESS_CLASS: ObjectKind =
     ObjectKind::new(NETWORKING, "IngressClass", "ingressclasses").cluster_scoped();

@@ -98,7 +98,14 @@ fn read_settings(snapshot: &Snapshot) -> Option<Settings> {
     let mut found = find_installations(snapshot).ok()?;
     found.retain(|one| one.is_enabled("ENABLE_TYK"));
     let [one] = found.as_slice() else { return None };
-    one.read_tyk_settings()
+    let mut settings = one.read_tyk_settings()?;
+    if let Some(domain) = one
+        .setting("CLUSTER_DOMAIN")
+        .or_else(|| one.read_cluster_domain(snapshot))
+    {
+        domain.clone_into(&mut settings.cluster_domain);
+    }
+    Some(settings)
 }
 
 /// Returns the Secrets and ConfigMaps that objects for Tyk name. These two kinds are never listed.

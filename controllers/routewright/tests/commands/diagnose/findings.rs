@@ -146,6 +146,7 @@ async fn check_reads_the_settings_of_tyk_from_the_pods_of_the_context() {
         "! enable_path_suffix_matching of tyk/gateway: SettingDisabled",
         "! ndots of tyk/gateway: SearchDomainsFirst",
         "RES_OPTIONS=ndots:2",
+        "! Search domains of tyk/gateway: SearchDomainsInherited",
     ];
     let one = terminal.run("check --pre").await;
     assert!(

@@ -305,3 +305,49 @@ async fn check_advises_on_production_and_keeps_its_exit_code() {
     );
     assert_eq!(advise().await, "NoMemoryLimit UnboundedUploads");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn check_names_the_setting_that_keeps_a_data_plane_out_of_each_mesh() {
+    let terminal = build_managed_cluster().await;
+    let server = &terminal.server;
+    add_front(&terminal, "v1.36.3").await;
+    let env = ["ENABLE_TYK", "ENABLE_TYK_MANAGED"].map(|name| json!({"name": name, "value": "true"}));
+    let template = json!({"spec": {"containers": [{"name": "routewright", "env": env}]}});
+    server.edit("Deployment", "tyk", "rw", json!({"spec": {"template": template}}));
+    for (name, mark, setting) in [
+        (
+            "a-tyk",
+            "ambient.istio.io/redirection",
+            "`istio.io/dataplane-mode: none` to spec.infrastructure.labels",
+        ),
+        (
+            "b-tyk",
+            "sidecar.istio.io/status",
+            "`sidecar.istio.io/inject: \"false\"` to spec.infrastructure.labels",
+        ),
+        (
+            "c-tyk-redis",
+            "linkerd.io/proxy-version",
+            "`linkerd.io/inject: disabled` to spec.infrastructure.annotations",
+        ),
+    ] {
+        // Given a Pod of a data plane outside any mesh, then nothing is reported
+        let finding = format!("! Deployment tyk/{name}: InServiceMesh");
+        terminal.add_pod(name, "tyk", json!([]));
+        server.edit(
+            "Pod",
+            "tyk",
+            name,
+            json!({"metadata": {"labels": {"routewright.dev/data-plane": name}}}),
+        );
+        assert!(!terminal.run("check --pre").await.out.contains(&finding));
+        // When a mesh takes the Pod, then the way out is named
+        server.edit(
+            "Pod",
+            "tyk",
+            name,
+            json!({"metadata": {"annotations": {mark: "enabled"}}}),
+        );
+        terminal.run("check --pre").await.has(0, &[&finding, setting]);
+    }
+}

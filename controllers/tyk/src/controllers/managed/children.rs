@@ -5,9 +5,10 @@ use serde_json::{Value, json};
 
 use super::{
     credentials::Credentials,
+    defaults::PlaneDefaults,
     kinds::{BUDGETS, CONTEXTS, DEPLOYMENTS, POLICIES, SECRETS, SERVICES},
     metadata::{Names, REDIS_PORT, SharedMetadata, select_pods},
-    redis::build_redis,
+    redis::{build_redis, find_used_template},
     redis_run::RedisRuns,
     scale::set_replicas,
     service::build_service,
@@ -31,6 +32,11 @@ pub(super) struct Blueprint<'a> {
     pub live_redis: Option<&'a Child>,
     /// The Deployment of Tyk, if it exists.
     pub live_tyk: Option<&'a Child>,
+    /// The Service of the listeners, if it exists.
+    pub live_service: Option<&'a Child>,
+    /// A Pod of Redis cannot pull its image.
+    pub redis_lacks_image: bool,
+    pub defaults: &'a PlaneDefaults,
     /// The namespace whose Pods may call Tyk's API.
     pub operator_namespace: Option<&'a str>,
 }
@@ -69,13 +75,12 @@ impl Blueprint<'_> {
                     build_inner_service(&names.redis, "redis", REDIS_PORT),
                 ))
                 .then()
-                .with(of_redis(
-                    DEPLOYMENTS,
-                    build_redis(&shared, settings, self.credentials, self.live_redis),
-                ))
-                .based_on(self.live_redis);
+.with(self.plan_redis(&shared)).based_on(self.live_redis);
         }
-        let tyk = of_tyk(DEPLOYMENTS, build_tyk(&shared, self.plane, &self.name_revision()));
+        let tyk = of_tyk(
+            DEPLOYMENTS,
+            build_tyk(&shared, self.plane, self.defaults, &self.name_revision()),
+        );
         let tyk = set_replicas(tyk, settings.replicas, self.live_tyk);
         let budget = json!({"spec": {
             "selector": {"matchLabels": select_pods(&names.tyk.name)},
@@ -86,12 +91,32 @@ impl Blueprint<'_> {
             .with(self.redis_runs.record(tyk))
             .based_on(self.live_tyk)
             .then()
-            .with(of_tyk(SERVICES, build_service(names, self.plane)))
+            .with(of_tyk(
+                SERVICES,
+                build_service(names, self.plane, self.live_service),
+            ))
             .with(of_tyk(BUDGETS, budget));
         if settings.redis_secret.is_some() {
             plan.children.extend(remove_redis(names));
         }
         plan
+    }
+
+    fn plan_redis(&self, shared: &SharedMetadata) -> Desired {
+        // A policy may admit only the images of the mirror.
+        let used = self.live_redis.filter(|live| find_used_template(live).is_some());
+        let images = self
+            .defaults
+            .images
+            .choose_for_redis(used, self.redis_lacks_image);
+        let body = build_redis(
+            shared,
+            &self.plane.settings,
+            self.credentials,
+            &images,
+            self.live_redis,
+        );
+        images.record(shared.build_child(DEPLOYMENTS, &shared.names.redis, body))
     }
 
     /// Names what a running Tyk cannot follow, besides its credentials. Tyk checks client certificates only in a handshake, so

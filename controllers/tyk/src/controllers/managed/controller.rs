@@ -13,9 +13,10 @@ use reconcile_kit::{
 use super::{
     children::{self, Blueprint},
     credentials::{Credentials, Seed},
-    kinds::{DEPLOYMENTS, SECRETS},
+    defaults::PlaneDefaults,
+    kinds::{DEPLOYMENTS, SECRETS, SERVICES},
     metadata::Names,
-    pods::{self, PlanePod},
+    pods::{self, PlanePod, PodFault},
     readiness::{self, PlaneProgram, Workload},
     redis::may_run_in_memory,
     redis_run::{PERSISTENT_RUN, RedisRuns},
@@ -57,20 +58,29 @@ pub(crate) struct ManagedController {
     index: Index,
     secrets: Handle<Child>,
     deployments: Handle<Child>,
+    services: Handle<Child>,
     pods: Handle<PlanePod>,
     seed: Seed,
     operator_namespace: Option<String>,
+    defaults: PlaneDefaults,
 }
 
 impl ManagedController {
-    pub(crate) fn new(context: &Context, index: Index, operator_namespace: Option<String>) -> Self {
+    pub(crate) fn new(
+        context: &Context,
+        index: Index,
+        operator_namespace: Option<String>,
+        defaults: PlaneDefaults,
+    ) -> Self {
         Self {
             index,
             secrets: context.children(SECRETS),
             deployments: context.children(DEPLOYMENTS),
+            services: context.children(SERVICES),
             pods: pods::watch_pods(context),
             seed: Seed::generate(),
             operator_namespace,
+            defaults,
         }
     }
 
@@ -166,6 +176,8 @@ impl Controller for ManagedController {
             .deployments
             .store()
             .get(&names.tyk.namespace, &names.tyk.name);
+        let service = self.services.store().get(&names.tyk.namespace, &names.tyk.name);
+        let workloads = self.list_workloads(&names, &plane);
         let blueprint = Blueprint {
             gateway: &gateway,
             plane: &plane,
@@ -174,10 +186,15 @@ impl Controller for ManagedController {
             live_secret: secret.as_deref(),
             live_redis: redis.as_deref(),
             live_tyk: tyk.as_deref(),
+            live_service: service.as_deref(),
+            redis_lacks_image: workloads.iter().any(|one| {
+                one.program == PlaneProgram::Redis && matches!(one.fault, Some(PodFault::Image(_)))
+            }),
+            defaults: &self.defaults,
             operator_namespace: self.operator_namespace.as_deref(),
         };
         let planned = PlannedPlane {
-            workloads: self.list_workloads(&names, &plane),
+            workloads,
             ignored: plane.ignored.clone(),
             keeps_connections: keeps_connections(&plane),
             has_lost_data: blueprint.redis_runs.has_lost_data(),

@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// The label that selects the Pods of one Deployment; its value is the Deployment's name.
-pub(super) const WORKLOAD_LABEL: &str = "routewright.dev/data-plane";
+pub const WORKLOAD_LABEL: &str = "routewright.dev/data-plane";
 /// The annotation with the name of the Gateway, which can be too long for a label.
 pub(super) const GATEWAY_ANNOTATION: &str = "routewright.dev/gateway";
 /// The labels that Gateway API asks for.

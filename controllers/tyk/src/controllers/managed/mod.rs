@@ -8,6 +8,9 @@
 mod children;
 mod controller;
 mod credentials;
+mod defaults;
+#[cfg(test)]
+mod defaults_tests;
 mod kinds;
 mod metadata;
 #[cfg(test)]
@@ -27,6 +30,8 @@ mod workloads;
 
 pub use controller::CONTRACT;
 pub(super) use controller::ManagedController;
+pub use defaults::{ImageSource, PlaneDefaults};
 pub(super) use kinds::OWNED;
+pub use metadata::WORKLOAD_LABEL;
 pub(super) use pods::{find_gateway, watch_pods};
 pub use preview::{PREVIEW_ADDRESS, preview_objects};

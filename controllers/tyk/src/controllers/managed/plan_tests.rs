@@ -10,11 +10,13 @@ use serde_json::{Value, json};
 use super::{
     children::{Blueprint, remove_all},
     credentials::{Credentials, Seed},
+    defaults::PlaneDefaults,
     kinds::DEPLOYMENTS,
     metadata::Names,
     pods::PlanePod,
     readiness::{PlaneProgram, Workload, judge},
     redis_run::RedisRuns,
+    service::build_service,
 };
 use crate::{
     objects::{Key, OperatorContext, managed::Infrastructure},
@@ -55,6 +57,9 @@ pub(super) fn plan_beside(plane: &ManagedPlane, auth: &str, live_redis: Option<&
         live_secret: None,
         live_redis,
         live_tyk: None,
+        live_service: None,
+        redis_lacks_image: false,
+        defaults: &PlaneDefaults::default(),
         operator_namespace: Some("operator"),
     };
     blueprint.add_children(Plan::new(())).children
@@ -329,8 +334,13 @@ fn the_service_takes_the_fields_that_its_type_has() {
         "type": "LoadBalancer", "selector": {"routewright.dev/data-plane": "public-tyk"},
         "ports": [{"name": "http-80", "port": 80, "targetPort": 62080, "protocol": "TCP"}],
     });
+    let live = Child::from_value(json!({"spec": {"ipFamilyPolicy": "SingleStack"}})).unwrap();
     assert_eq!(
-        plan_spec(json!({})),
+        build_service(
+            &Names::of(&Key::new("web", "public")),
+            &plane(json!({})),
+            Some(&live)
+        )["spec"],
         wanted,
         "no new default changes an existing Service"
     );
@@ -499,6 +509,9 @@ fn only_a_demand_for_client_certificates_or_a_lost_store_in_use_replaces_the_pod
             live_secret: None,
             live_redis: None,
             live_tyk: None,
+            live_service: None,
+            redis_lacks_image: false,
+            defaults: &PlaneDefaults::default(),
             operator_namespace: None,
         };
         find(

@@ -17,7 +17,7 @@ pub fn preview_objects(gateway: &Key, plane: &ManagedPlane) -> [Value; 3] {
     };
     let context = json!({"spec": managed::build_context_spec(&names.tyk, plane.settings.runs_scripts)});
     let secret = json!({"stringData": {managed::AUTH_KEY: "invented"}});
-    let mut service = build_service(&names, plane);
+    let mut service = build_service(&names, plane, None);
     if let Some(Value::Object(spec)) = service.get_mut("spec") {
         spec.insert("clusterIP".to_owned(), PREVIEW_ADDRESS.into());
     }

@@ -6,6 +6,7 @@ use serde_json::{Map, Value, json};
 
 use super::{
     credentials::{Credentials, REDIS_KEY},
+    defaults::ImageSource,
     metadata::{OWN_PREFIX, REDIS_PORT, SharedMetadata, select_pods},
     readiness::find_refusal,
     variables::refer_to_secret,
@@ -58,6 +59,7 @@ pub(super) fn build_redis(
     shared: &SharedMetadata,
     settings: &ManagedSettings,
     credentials: &Credentials,
+    images: &ImageSource,
     live: Option<&Child>,
 ) -> Value {
     let name = &shared.names.redis;
@@ -71,7 +73,7 @@ pub(super) fn build_redis(
         "replicas": 1,
         "selector": {"matchLabels": select_pods(name)},
         "strategy": choose_strategy(shape, live),
-        "template": {"metadata": metadata, "spec": build_pod(shared, settings, shape)},
+        "template": {"metadata": metadata, "spec": build_pod(shared, settings, images, shape)},
     }})
 }
 
@@ -100,7 +102,7 @@ pub(super) fn may_run_in_memory(live: &Child) -> bool {
 }
 
 /// Returns the Pod template, unless the API server admits no Pod of it. No key exists then, and a new label may be the cure.
-fn find_used_template(live: &Child) -> Option<Value> {
+pub(super) fn find_used_template(live: &Child) -> Option<Value> {
     let status = live.part("status");
     let has_pod = status.get("replicas").and_then(Value::as_i64) > Some(0);
     let is_used = has_pod || find_refusal(&status).is_none();
@@ -126,7 +128,12 @@ fn keep_metadata(planned: &Value, live_template: &Value) -> Value {
     json!({"labels": labels, "annotations": annotations})
 }
 
-fn build_pod(shared: &SharedMetadata, settings: &ManagedSettings, shape: RedisShape) -> Value {
+fn build_pod(
+    shared: &SharedMetadata,
+    settings: &ManagedSettings,
+    images: &ImageSource,
+    shape: RedisShape,
+) -> Value {
     let volume = match shape {
         RedisShape::Original => None,
         // The entrypoint of some Valkey images refuses a folder that it cannot write.
@@ -152,11 +159,11 @@ fn build_pod(shared: &SharedMetadata, settings: &ManagedSettings, shape: RedisSh
     });
     let resources = json!({"requests": {"cpu": "10m", "memory": "32Mi"}});
     let pod = json!({
-        "containers": [complete_container(container, &settings.redis, (shape.default_image(), resources))],
+        "containers": [complete_container(container, &settings.redis, (&images.locate(shape.default_image()), resources))],
         "volumes": volume.as_slice(),
         "tolerations": list_tolerations(settings, shape),
     });
-    complete_pod(pod, settings)
+    complete_pod(pod, settings, images)
 }
 
 /// Lists the context's tolerations, and those that let a Pod without a volume leave a lost node early.

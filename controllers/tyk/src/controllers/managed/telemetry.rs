@@ -73,6 +73,20 @@ pub(super) fn list_variables(settings: &TelemetrySettings, names: &Names) -> Vec
     variables
 }
 
+/// Lists the variables that send the receiver's credential with both signals. The kubelet inserts it, so no object shows it.
+pub(super) fn list_credential_variables(settings: &TelemetrySettings) -> Vec<Value> {
+    let Some(credential) = settings.find_credential() else {
+        return Vec::new();
+    };
+    let reference = json!({"name": credential.secret, "key": "credential"});
+    let header = format!("{}:$(OTLP_CREDENTIAL)", credential.header);
+    vec![
+        json!({"name": "OTLP_CREDENTIAL", "valueFrom": {"secretKeyRef": reference}}),
+        json!({"name": "TYK_GW_OPENTELEMETRY_METRICS_HEADERS", "value": header}),
+        json!({"name": "TYK_GW_OPENTELEMETRY_TRACES_HEADERS", "value": header}),
+    ]
+}
+
 /// Defines Tyk's metrics of requests. No label comes from the client, who could otherwise create series at will.
 fn list_instruments(redirector: &str) -> Value {
     let names = Vec::from_iter(GATEWAY_LABELS.into_iter().chain(ROUTE_LABELS).map(read_data));

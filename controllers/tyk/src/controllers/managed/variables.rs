@@ -10,7 +10,7 @@ use super::{
 use crate::{
     data_plane::{
         managed::{AUTH_KEY, CONTROL_PORT, MAIN_PORT},
-        tyk_settings::{SettingNeed, TYK_SETTINGS},
+        tyk_settings::{SEARCH_VARIABLE, SettingNeed, TYK_SETTINGS, join_search_domains},
     },
     verdict::ManagedPlane,
 };
@@ -72,7 +72,7 @@ pub(super) fn keeps_connections(plane: &ManagedPlane) -> bool {
 }
 
 /// Lists Tyk's variables. Those of the context come last, and replace a default of the same name or purpose.
-pub(super) fn list_variables(names: &Names, plane: &ManagedPlane) -> Vec<Value> {
+pub(super) fn list_variables(names: &Names, plane: &ManagedPlane, search_domain: Option<&str>) -> Vec<Value> {
     let settings = &*plane.settings;
     let mut variables = vec![
         set("LISTENPORT", MAIN_PORT),
@@ -99,6 +99,9 @@ pub(super) fn list_variables(names: &Names, plane: &ManagedPlane) -> Vec<Value> 
     );
     let of_telemetry = telemetry::list_variables(&settings.telemetry, names).into_iter();
     variables.extend(of_telemetry.map(|(name, value)| json!({"name": name, "value": value})));
+    variables.extend(telemetry::list_credential_variables(&settings.telemetry));
+    let domains = search_domain.map(|domain| join_search_domains(&names.tyk.namespace, domain));
+    variables.extend(domains.map(|domains| json!({"name": SEARCH_VARIABLE, "value": domains})));
     let max_bytes = settings.max_request_bytes;
     variables.extend(max_bytes.map(|bytes| set("HTTPSERVEROPTIONS_MAXREQUESTBODYSIZE", bytes)));
     if settings.authorities.is_some() {

@@ -5,6 +5,7 @@ use serde_json::{Map, Value, json};
 
 use super::{
     credentials::CONFIG_KEY,
+    defaults::{ImageSource, PlaneDefaults},
     metadata::{SharedMetadata, select_pods},
     variables::{APPS_PATH, AUTHORITIES_PATH, list_variables},
 };
@@ -25,7 +26,12 @@ const NONROOT: u32 = 65532;
 const DRAIN_SECONDS: u16 = 10;
 
 /// Returns the Deployment of Tyk without its metadata and its number of Pods. A new `revision` replaces its Pods.
-pub(super) fn build_tyk(shared: &SharedMetadata, plane: &ManagedPlane, revision: &str) -> Value {
+pub(super) fn build_tyk(
+    shared: &SharedMetadata,
+    plane: &ManagedPlane,
+    defaults: &PlaneDefaults,
+    revision: &str,
+) -> Value {
     let settings = &*plane.settings;
     let name = &shared.names.tyk.name;
     let probe = |host| json!({"path": MARKER_PATH, "port": MAIN_PORT, "httpHeaders": [{"name": "Host", "value": host}]});
@@ -50,7 +56,7 @@ pub(super) fn build_tyk(shared: &SharedMetadata, plane: &ManagedPlane, revision:
     let container = json!({
         "name": "tyk",
         "args": ["--conf", format!("/etc/tyk/{CONFIG_KEY}")],
-        "env": list_variables(&shared.names, plane),
+        "env": list_variables(&shared.names, plane, defaults.search_domain.as_deref()),
         "envFrom": settings.redis_secret.as_ref().map(|name| {
             json!([{"prefix": "TYK_GW_STORAGE_", "secretRef": {"name": name}}])
         }),
@@ -68,14 +74,14 @@ pub(super) fn build_tyk(shared: &SharedMetadata, plane: &ManagedPlane, revision:
         "volumeMounts": mounts,
     });
     // No limit: one upload beyond it would end the Pod, with every route, on a node that has the memory.
-    let defaults = (TYK_IMAGE, json!({"requests": {"cpu": "100m", "memory": "512Mi"}}));
+    let resources = json!({"requests": {"cpu": "100m", "memory": "512Mi"}});
     let spread = settings.pod.get("topologySpreadConstraints").cloned();
     let pod = json!({
         // After the drain, Tyk waits up to 30 s for open requests, except those of HTTP/2 without TLS.
         "terminationGracePeriodSeconds": drain_seconds + 35,
         "dnsConfig": {"options": [{"name": "ndots", "value": NDOTS.to_string()}]},
         "topologySpreadConstraints": spread.unwrap_or_else(|| spread_over_nodes(name)),
-        "containers": [complete_container(container, &settings.tyk, defaults)],
+        "containers": [complete_container(container, &settings.tyk, (&defaults.images.locate(TYK_IMAGE), resources))],
         "volumes": volumes,
     });
     let spec = json!({
@@ -83,7 +89,7 @@ pub(super) fn build_tyk(shared: &SharedMetadata, plane: &ManagedPlane, revision:
         "strategy": {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 0, "maxSurge": "25%"}},
         "template": {
             "metadata": shared.build_pod_metadata(name, revision),
-            "spec": complete_pod(pod, settings),
+            "spec": complete_pod(pod, settings, &defaults.images),
         },
     });
     json!({"spec": merge([spec])})
@@ -114,7 +120,7 @@ pub(super) fn complete_container(
 }
 
 /// Adds the context's fields and the confinement. A change here restarts every generated Redis.
-pub(super) fn complete_pod(own: Value, settings: &ManagedSettings) -> Value {
+pub(super) fn complete_pod(own: Value, settings: &ManagedSettings, images: &ImageSource) -> Value {
     let user = Some(NONROOT).filter(|_| !settings.platform_assigns_user);
     let security = json!({
         "runAsNonRoot": true, "runAsUser": user, "runAsGroup": user, "fsGroup": user,
@@ -123,6 +129,7 @@ pub(super) fn complete_pod(own: Value, settings: &ManagedSettings) -> Value {
     let common = json!({
         "automountServiceAccountToken": false,
         "enableServiceLinks": false,
+        "imagePullSecrets": images.list_pull_secrets(settings),
         "securityContext": merge([security]),
     });
     merge([settings.pod.clone().into(), common, own])

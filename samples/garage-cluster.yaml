@@ -1,5 +1,6 @@
 # Connects to a Garage that already runs. Routewright manages its buckets through the Admin API.
-# Create the Secret by hand, to keep the token out of files:
+# For Garage's Helm chart, follow docs/src/how-to/garage-chart.md instead.
+# Get a token from `garage admin-token create`, and create the Secret by hand, to keep the token out of files:
 #   kubectl -n storage create secret generic garage-admin --from-literal=admin-token=…
 apiVersion: garage.rajsingh.info/v1beta2
 kind: GarageCluster

@@ -17,7 +17,7 @@ async fn the_bucket_of_the_readme_becomes_a_page() {
         kubectl("create namespace storage")?;
         let options = GarageOptions { root_domain: Some(".web.example.com".to_owned()), gateway: false };
         let values = json!({"garageBuckets": {"enabled": true}, "ingress": {"enabled": true}, "watchNamespaces": ["storage"]});
-        let address = traefik::deploy(s.cluster, s.ns()).await?;
+        let address = traefik::share(s.cluster).await?;
         let garage = Garage::deploy(s.cluster, "storage", "garage", &options).await?;
         let _operator = Operator::pod(s.cluster, values).await?;
         kubectl(&format!("create secret generic garage-admin --from-literal=admin-token={}", garage.token()))?;

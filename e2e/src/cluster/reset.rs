@@ -23,8 +23,8 @@ const GROUPS: [&str; 5] = [
     "monitoring.coreos.com",
 ];
 
-/// The namespaces with fixed names: those of Contour, the samples, the static manifests and the conformance suite.
-const NAMESPACES: [&str; 10] = [
+/// The namespaces with fixed names: those of Contour, Traefik, the samples, the static manifests and the conformance suite.
+const NAMESPACES: [&str; 11] = [
     "projectcontour",
     "storage",
     "team-a",
@@ -32,6 +32,7 @@ const NAMESPACES: [&str; 10] = [
     "shop",
     "routewright",
     "routewright-tyk",
+    "routewright-traefik",
     "gateway-conformance-infra",
     "gateway-conformance-app-backend",
     "gateway-conformance-web-backend",

@@ -1,6 +1,7 @@
 //! A real Garage for tests: as a Deployment with the Services that a Garage operator makes, or as a process on the
 //! loopback for tests without a cluster. Talks to its Admin API and S3; asserts nothing.
 
+pub mod chart;
 pub mod nodes;
 mod prepared;
 mod relay;

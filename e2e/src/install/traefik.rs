@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use serde_json::json;
 
-use crate::backend::control_plane::ControlPlane;
+use crate::backend::control_plane::{ControlPlane, build_namespace};
 use crate::base::error::Result;
 use crate::base::sh;
 use crate::cluster::Cluster;
@@ -67,7 +67,7 @@ pub fn start(plane: &ControlPlane) -> Result<EntryPoints> {
     Ok(EntryPoints { http: address, https })
 }
 
-/// Runs Traefik as a Pod that serves every Ingress, and returns the address of its port 80.
+/// Runs Traefik as a Pod that serves every Ingress, and returns the address of its ports 80 and 443.
 ///
 /// # Errors
 /// When it cannot be fetched, or does not get ready.
@@ -80,4 +80,18 @@ pub async fn deploy(cluster: &'static Cluster, namespace: &str) -> Result<std::n
     )?;
     cluster.rollout(namespace, "deploy/traefik").await?;
     cluster.address(namespace, NAME).await
+}
+
+/// Deploys one Traefik for all scenarios of a cluster, and returns its address.
+///
+/// # Errors
+/// As [`deploy`].
+pub async fn share(cluster: &'static Cluster) -> Result<std::net::IpAddr> {
+    const NAMESPACE: &str = "routewright-traefik";
+    let work = async {
+        cluster.apply(&build_namespace(NAMESPACE).to_string())?;
+        deploy(cluster, NAMESPACE).await.map(drop)
+    };
+    cluster.once(NAMESPACE, work).await?;
+    cluster.address(NAMESPACE, NAME).await
 }

@@ -12,7 +12,10 @@ subjects: [{kind: ServiceAccount, name: default, namespace: NAMESPACE}]
 apiVersion: v1
 kind: Service
 metadata: {name: traefik, namespace: NAMESPACE}
-spec: {type: LoadBalancer, selector: {app: traefik}, ports: [{port: 80, targetPort: 8000}]}
+spec:
+  type: LoadBalancer
+  selector: {app: traefik}
+  ports: [{name: http, port: 80, targetPort: 8000}, {name: https, port: 443, targetPort: 8443}]
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -28,4 +31,6 @@ spec:
           args:
             - --global.checkNewVersion=false
             - --entryPoints.web.address=:8000
+            - --entryPoints.websecure.address=:8443
+            - --entryPoints.websecure.http.tls=true
             - --providers.kubernetesIngress.ingressEndpoint.publishedService=NAMESPACE/traefik

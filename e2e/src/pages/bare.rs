@@ -180,6 +180,12 @@ pub async fn follow(cluster: &'static Cluster, steps: &[Step]) -> Result<Vec<Fin
 
 /// Replaces each download with a local copy. The manifests come from the Go modules of the same versions.
 fn replace_downloads(cluster: &Cluster, mut script: String) -> Result<String> {
+    if ![CONTOUR_URL, GATEWAY_API_URL, TYK_CHART]
+        .iter()
+        .any(|download| script.contains(download))
+    {
+        return Ok(script);
+    }
     let tools = cluster.tools();
     let contour = tools.go_module("contour", "github.com/projectcontour/contour")?;
     let gateway_api = tools.go_module("kubernetes", "sigs.k8s.io/gateway-api")?;

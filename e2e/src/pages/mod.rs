@@ -50,7 +50,10 @@ pub async fn furnish(cluster: &'static Cluster) -> Result<IpAddr> {
 }
 
 /// Adds `helm` and `routewright` to the programs of [`crate::backend::kind::Kind::enter`].
-async fn link_programs(cluster: &'static Cluster) -> Result<()> {
+///
+/// # Errors
+/// On other clusters than kind, and when a program cannot be had.
+pub async fn link_programs(cluster: &'static Cluster) -> Result<()> {
     let kind = cluster.kind()?;
     let helm = blocking(move || cluster.tools().program(Part::Helm, "helm")).await?;
     for (name, program) in [("helm", helm), ("routewright", blocking(binary).await?)] {

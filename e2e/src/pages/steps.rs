@@ -52,7 +52,12 @@ impl FinishedStep {
     }
 }
 
-/// Splits a page into steps. A command continues while its line ends in `\` or `|`.
+/// Whether the next line belongs to this command: after `\` or `|`, and inside a here-document.
+fn is_unfinished(command: &str) -> bool {
+    command.ends_with(['\\', '|']) || command.contains("<<END") && !command.ends_with("\nEND")
+}
+
+/// Splits a page into steps.
 pub fn parse(page: &str) -> Vec<Step> {
     let (mut steps, mut heading, mut fence) = (Vec::<Step>::new(), "", None);
     for line in page.lines() {
@@ -70,7 +75,7 @@ pub fn parse(page: &str) -> Vec<Step> {
             }
             (None, None, _) => heading = line.strip_prefix("## ").unwrap_or(heading),
             (Some("sh"), None, Some(step)) => match step.commands.last_mut() {
-                Some(open) if open.ends_with(['\\', '|']) => *open = format!("{open}\n{line}"),
+                Some(open) if is_unfinished(open) => *open = format!("{open}\n{line}"),
                 _ if line.is_empty() => {}
                 _ => step.commands.push(line.to_owned()),
             },
@@ -184,6 +189,12 @@ mod tests {
             (steps[1].heading.as_str(), steps[1].promised.len()),
             ("1. Look", 0)
         );
+    }
+
+    #[test]
+    fn a_here_document_belongs_to_its_command() {
+        let steps = parse("```sh\ncat <<END\na\n\nEND\nnext\n```\n");
+        assert_eq!(steps[0].commands, ["cat <<END\na\n\nEND", "next"]);
     }
 
     #[test]

@@ -102,7 +102,7 @@ pub(super) static PARTS: [SuitePart; 18] = [
     SuitePart { name: "smoke", about: "the chart, a website, a managed Gateway and the upgrade records on kind", members: Members::Rows(&[
         scenarios("upgrade::").with(PREBUILT_GARAGE),
         scenarios("tyk_managed::"),
-        scenarios("website:: operator:: cluster::admission cluster::the_audit").with(PREBUILT_GARAGE),
+        scenarios("website:: garage_chart::a_pod operator:: cluster::admission cluster::the_audit").with(PREBUILT_GARAGE),
     ]) },
     SuitePart { name: "sim", about: "hundreds of simulated histories, and every seed of the model", members: Members::Simulator(&[
         tests("routewright_tyk", "model::tests::incremental::").with(&[("TYK_MODEL_SEQUENCES", "10000")]).busy(),
@@ -148,6 +148,7 @@ pub(super) static PARTS: [SuitePart; 18] = [
         scenarios("diagnose::"),
         scenarios("tyk_quick_start::the_tyk"),
         scenarios("tyk_quick_start::the_guide"),
+        scenarios("garage_chart::the_chart"),
         scenarios("samples::every_sample"),
     ]) },
     SuitePart { name: "gateways", about: "routes, replicas and the conformance suite on the stand-in for Tyk", members: Members::Rows(&[
@@ -175,6 +176,7 @@ pub(super) static PARTS: [SuitePart; 18] = [
         scenarios("tyk_access::"),
         scenarios("tyk_backup::"),
         scenarios("odd_clusters::"),
+        scenarios("tyk_migration::"),
         scenarios("tyk_production::"),
         tests("tyk", "").busy(),
         tests("sync", "real::"),

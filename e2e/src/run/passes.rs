@@ -11,11 +11,12 @@ use crate::base::error::{IoContext, Result};
 use crate::base::sh;
 
 /// The beginnings of the variables that select tests, or the programs that they run.
-const SELECTING: [&str; 11] = [
+const SELECTING: [&str; 12] = [
     "CERT_MANAGER_",
     "E2E_",
     "FUZZ_",
     "GARAGE_",
+    "INGRESS2GATEWAY_",
     "MISTAKES_",
     "RECORD",
     "REPLAY",

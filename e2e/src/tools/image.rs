@@ -90,6 +90,13 @@ impl Image {
         self
     }
 
+    /// An argument of the last program.
+    #[must_use]
+    pub fn argument(mut self, word: &str) -> Self {
+        self.entrypoint.push(word.to_owned());
+        self
+    }
+
     /// A text file.
     #[must_use]
     pub fn text(mut self, path: &str, text: &str) -> Self {

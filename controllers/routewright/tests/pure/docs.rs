@@ -99,6 +99,8 @@ fn every_call_of_the_admin_api_is_in_the_table_of_scopes() {
     let scope = calls.map(Call::as_str).collect::<Vec<_>>().join(",");
     let guide = page("docs/src/how-to/buckets-and-credentials.md");
     assert!(guide.contains(&format!("--scope {scope}\n")), "{scope}");
+    let guide = page("docs/src/how-to/garage-chart.md");
+    assert!(guide.contains(&format!("--scope {scope})\n")), "{scope}");
 }
 
 /// The rows between `<!-- name:begin -->` and `<!-- name:end -->` as their first columns in backticks or plain.

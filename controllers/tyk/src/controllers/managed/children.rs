@@ -75,7 +75,8 @@ impl Blueprint<'_> {
                     build_inner_service(&names.redis, "redis", REDIS_PORT),
                 ))
                 .then()
-.with(self.plan_redis(&shared)).based_on(self.live_redis);
+                .with(self.plan_redis(&shared))
+                .based_on(self.live_redis);
         }
         let tyk = of_tyk(
             DEPLOYMENTS,

@@ -429,11 +429,7 @@ impl<'a> Protection<'a> {
     }
 
     /// Returns the condition that tells what each rule demands; `None` if no rule is protected or closed.
-    pub(in crate::model) fn report(
-        &self,
-        route: &HttpRoute,
-        dropped: &[DroppedRule],
-    ) -> Option<Condition> {
+    pub(in crate::model) fn report(&self, route: &HttpRoute, dropped: &[DroppedRule]) -> Option<Condition> {
         let has_closed = dropped.iter().any(|one| one.is_closed);
         if !has_closed
             && self

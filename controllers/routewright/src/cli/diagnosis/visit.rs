@@ -1,5 +1,7 @@
 //! Sends a client's handshake and request to an address, and judges the outcome. The walks choose the visits.
 
+use std::net::Ipv6Addr;
+
 use routewright_tyk::{installation::markers::LOGIN_SERVICE, model::intersect_hosts, objects::Key};
 use serde_json::Value;
 
@@ -195,10 +197,8 @@ impl<'a> NamedVisit<'a> {
             }
             Err(gap) => self.excuse_guess(judge_failure(&subject, gap)),
         };
-        let is_quotable = !url.contains('\'') && is_object_name(address) && link.reason != "PageNotFound";
-        chain.push(
-            link.with_command(is_quotable.then(|| format!("curl -i --connect-to ::{address}: '{url}'"))),
-        );
+        let command = write_curl(&url, address).filter(|_| link.reason != "PageNotFound");
+        chain.push(link.with_command(command));
     }
 
     fn judge_handshake(
@@ -236,6 +236,15 @@ impl<'a> NamedVisit<'a> {
             self.host
         ))
     }
+}
+
+/// Returns the command that repeats a request; `None` if a shell would misread it.
+fn write_curl(url: &str, address: &str) -> Option<String> {
+    let target = match address.parse::<Ipv6Addr>() {
+        Ok(ip) => format!("'::[{ip}]:'"),
+        Err(_) => is_object_name(address).then(|| format!("::{address}:"))?,
+    };
+    (!url.contains('\'')).then(|| format!("curl -i --connect-to {target} '{url}'"))
 }
 
 fn refute_missing_selector(chain: &mut Chain<'_>, answer: &Result<u64, Gap>) {

@@ -29,6 +29,7 @@ fn plan_with(
         plane: &plane(settings),
         credentials: &Credentials::choose(&Seed::generate(), "uid", None).unwrap(),
         redis_runs: RedisRuns::default(),
+        live_secret: None,
         live_redis,
         live_tyk: None,
         live_service: None,

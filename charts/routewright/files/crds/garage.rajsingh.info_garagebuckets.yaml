@@ -37,6 +37,9 @@ spec:
     - jsonPath: .status.websiteExposure.hostnames[0]
       name: Host
       type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: Ready Reason
+      type: string
     - jsonPath: .status.websiteExposure.type
       name: Via
       priority: 1
@@ -63,6 +66,10 @@ spec:
       type: string
     - jsonPath: .status.conditions[?(@.type=="WebsiteExposed")].message
       name: Message
+      priority: 1
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].message
+      name: Ready Message
       priority: 1
       type: string
     - jsonPath: .metadata.creationTimestamp
@@ -399,7 +406,7 @@ spec:
                         minLength: 1
                         type: string
                       port:
-                        description: "Port number of the backend. Left out: an HTTPRoute uses the cluster's web port, an Ingress the port named `web`."
+                        description: "Port number of the backend. Left out: the cluster's web port; an Ingress prefers the port named `web`."
                         format: int32
                         maximum: 65535
                         minimum: 1
@@ -704,6 +711,9 @@ spec:
                         maxLength: 253
                         type: string
                     type: object
+                  private:
+                    description: "Says that backendRef, with its port, is a login. Routewright then refuses a backend that leads straight to Garage. To open the website again, write `false`: leaving the field out is refused."
+                    type: boolean
                   redirectHostnames:
                     description: >-
                       Hostnames that redirect to the same path and query on the first of hostnames.
@@ -954,6 +964,11 @@ spec:
                       type: object
                     type: array
                     x-kubernetes-list-type: atomic
+                  provenClass:
+                    description: >-
+                      The class of an Ingress that got an address although no IngressClass describes
+                      it; empty if it names none.
+                    type: string
                   redirectHostnames:
                     description: Hostnames that redirect to that address.
                     items:

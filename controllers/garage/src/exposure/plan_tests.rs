@@ -16,6 +16,7 @@ use serde_json::{Value, from_value, json};
 use tower::{ServiceBuilder, ServiceExt};
 
 use super::*;
+use crate::facts::Facts;
 use crate::{
     exposure::{condition, controllers::*, hostname, status},
     facts::{FoundCluster, Grant, cluster},

@@ -328,7 +328,7 @@ const STATELESS: &[&str] = &[
     // Users write these.
     "restore-buckets", "restore-keys", "rotate",
     // Each reconcile restores the finalizers, and the marks of children.
-    "garage-bucket", "garage-key", "bucket", "applied-generation",
+    "garage-bucket", "garage-key", "bucket", "applied-generation", "login-service",
 ];
 
 /// Collects the string literals of the product that are names under one of its prefixes.

@@ -28,7 +28,11 @@ const RUN_TIME: Duration = Duration::from_secs(10);
 /// Ends a key that outlives its object because a user removed the finalizer.
 const KEY_LIFE: SignedDuration = SignedDuration::from_hours(1);
 /// The waits for a node of Garage that does not know the new key yet.
-const KEY_WAITS: [Duration; 2] = [Duration::from_millis(200), Duration::from_secs(2)];
+const KEY_WAITS: [Duration; 3] = [
+    Duration::from_millis(200),
+    Duration::from_secs(1),
+    Duration::from_secs(4),
+];
 /// A global alias could lead to another bucket.
 const LOCAL_ALIAS: &str = "emptying";
 
@@ -168,9 +172,8 @@ impl EmptyingRun<'_> {
             alias: LOCAL_ALIAS,
         };
         let is_empty = self.delete_objects(&job.id, &target).await;
-        self.admin
-            .send_key_request(&KeyRequest::Delete(target.credentials.id))
-            .await?;
+        let delete = KeyRequest::Delete(target.credentials.id);
+        self.send_about_key(&delete).await?;
         self.memory.update(|memory| memory.key_since = earlier);
         is_empty
     }
@@ -181,7 +184,7 @@ impl EmptyingRun<'_> {
             KeyRequest::Allow(key.clone(), id.clone(), Permissions::new(true, true, false)),
             KeyRequest::AddAlias(key.clone(), id.clone(), LOCAL_ALIAS.to_owned()),
         ] {
-            self.admin.send_key_request(&request).await?;
+            self.send_about_key(&request).await?;
         }
         loop {
             let cursor = self.memory.update(|memory| memory.cursor.clone());
@@ -199,7 +202,25 @@ impl EmptyingRun<'_> {
         }
     }
 
-    /// The S3 API checks a key in the node's own copy. A retry of the reconcile would not help, because it has a newer key.
+    /// Waits for a node that lacks the new key. A retry of the reconcile would not help, because it has a newer key.
+    async fn send_about_key(&self, request: &KeyRequest) -> Result<KeyAnswer, AdminError> {
+        for wait in KEY_WAITS {
+            match self.admin.send_key_request(request).await {
+                Err(error)
+                    if matches!(
+                        error.class(),
+                        AdminErrorClass::Conflict | AdminErrorClass::NotFound
+                    ) =>
+                {
+                    tokio::time::sleep(wait).await
+                }
+                answer => return answer,
+            }
+        }
+        self.admin.send_key_request(request).await
+    }
+
+    /// Waits in the same way. The S3 API checks a key in the node's own copy, whatever the consistency mode.
     async fn send_to_s3(&self, request: ObjectRequest<'_>) -> Result<Vec<String>, AdminError> {
         for wait in KEY_WAITS {
             match self.admin.send_object_request(request).await {

@@ -260,3 +260,18 @@ async fn a_preview_is_emptied_after_its_namespace_has_lost_cluster_and_token() {
     delete(&story);
     assert_nothing_left(&world, &story, &id).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_run_waits_for_a_node_that_lacks_its_new_key() {
+    let (world, story, id) = begin(preview()).await;
+    for (call, class) in [
+        (Call::AllowBucketKey, AdminErrorClass::Conflict),
+        (Call::ListObjectsV2, AdminErrorClass::Unauthorized),
+        (Call::DeleteKey, AdminErrorClass::NotFound),
+    ] {
+        world.garage.fail(call, Fault::Before(class));
+    }
+    delete(&story);
+    assert_nothing_left(&world, &story, &id).await;
+    assert_eq!(events(&story, "web", "EmptyingFailed"), NOTHING);
+}

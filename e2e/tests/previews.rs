@@ -203,7 +203,10 @@ async fn delete_previews(s: &Scenario, platform: &Platform) -> Result<()> {
             cluster = &stage;
         }
         deploy(&stage, &build_site(&stage, cluster)).await?;
-        let key = platform.publish(&stage).await?;
+        previews.push((stage, namespace));
+    }
+    for (number, (stage, _)) in previews.iter().enumerate() {
+        let key = platform.publish(stage).await?;
         let names: Vec<String> = match number {
             0 => (0..1_100).map(|page| format!("pages/{page}")).collect(),
             1 => AWKWARD.map(str::to_owned).into(),
@@ -214,7 +217,6 @@ async fn delete_previews(s: &Scenario, platform: &Platform) -> Result<()> {
         }
         ids.push(platform.garage.bucket_id(stage.ns()).await?);
         assert!(platform.has_upload(&ids[number]).await?);
-        previews.push((stage, namespace));
     }
     // When their namespaces are deleted
     let begun = Instant::now();

@@ -9,6 +9,7 @@ mod changes;
 pub mod partner;
 pub mod ranked;
 pub mod shared;
+mod standby;
 mod target;
 
 use std::{
@@ -31,6 +32,8 @@ use crate::objects::{
 };
 pub use changes::Changes;
 use ranked::Role;
+pub(crate) use standby::UnplannedLeaf;
+pub use standby::{Spared, Standby, UnplannedLeaves};
 pub(crate) use target::NO_ENDPOINTS;
 pub use target::Target;
 
@@ -356,57 +359,6 @@ impl RouteVerdict {
             && self.standbys == other.standbys
             && self.unplanned == other.unplanned
     }
-}
-
-/// An API that answers 500, and replaces the API of its id unless Tyk's document deserves to stay. Only Tyk knows what that
-/// document demands, so the route's reconcile reads it and decides.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Standby {
-    /// The plan of the replacement.
-    pub plan: ApiPlan,
-    /// The documents that stay.
-    pub spared: Spared,
-}
-
-/// The kept APIs of a route for which no [`Standby`] can be planned, because the model lacks their connection.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct UnplannedLeaves(pub(crate) Vec<UnplannedLeaf>);
-
-/// A kept API that serves a rule.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct UnplannedLeaf {
-    pub id: String,
-    pub gateway: Key,
-    /// `None` for Tyk's main port.
-    pub port: Option<u16>,
-    pub host: Option<String>,
-    pub path: String,
-    /// `None` if any document may stay.
-    pub spared: Option<Spared>,
-    /// The ids of the hops behind it to which `spared` applies too.
-    pub hops: Vec<String>,
-}
-
-/// The documents that a [`Standby`] leaves in Tyk.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Spared {
-    /// None.
-    Nothing,
-    /// Those that demand a credential.
-    Protected,
-    /// Those that demand a credential of every request to the backend.
-    WhollyProtected,
-    /// Those that were made from a filter with this digest of its checks.
-    Filtered(String),
-    /// Protected ones, and those that were made from this definition, which may ask for no credential.
-    ProtectedOrFrom(Key),
-    /// Wholly protected ones, and those that send every request to a login.
-    LeadingTo {
-        /// The addresses of the login, as `host:port`.
-        authorities: Arc<[String]>,
-        /// A document may also lead to hops, which are judged by themselves.
-        has_hops: bool,
-    },
 }
 
 /// A [`Disposition`] for each Gateway, sorted by Gateway. A map would take 500 bytes for one entry.

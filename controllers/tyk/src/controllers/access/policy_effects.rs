@@ -419,11 +419,10 @@ impl PolicyEffects {
                 run.left.insert(entry);
             }
         }
-        let busy = tasks.iter().map(|task| Arc::clone(&task.connection)).collect();
         self.places.sync.keep(&Untouched {
             owner,
             kept,
-            busy,
+            busy: tasks.iter().map(|task| Arc::clone(&task.connection)).collect(),
             is_held: false,
         });
         let answers = self.submit(&key, plan, survey.apis, &tasks).await;

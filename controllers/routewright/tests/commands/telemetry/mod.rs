@@ -26,6 +26,11 @@ const TOKEN: &str = "a-token-that-must-stay-secret";
 fn cluster(garage: SocketAddr) -> ApiServer {
     let server = ApiServer::new();
     server.namespace("web").namespace("default");
+    server.create(routewright_operator_fixtures::support::garage_service(
+        "web",
+        "garage",
+        &[("web", 3902)],
+    ));
     for crd in routewright_crds::all().unwrap() {
         server.create(json!(crd));
     }

@@ -548,7 +548,8 @@ async fn a_credential_stays_although_the_running_reconcile_must_take_its_secret_
 #[tokio::test(start_paused = true)]
 async fn a_secret_that_loses_its_labels_gets_them_back_and_keeps_its_credentials() {
     let mut story = serving().await;
-    let own = story.get("Secret", "public-tyk")["metadata"]["labels"].take();
+    let mut own = story.get("Secret", "public-tyk")["metadata"]["labels"].take();
+    own.as_object_mut().unwrap().remove("team");
     story.edit(
         "Gateway",
         "public",

@@ -173,8 +173,10 @@ fn every_wrong_ingress_is_found() {
                 set(s, "Ingress", "blog-website", "/spec/tls", Value::Null)
             }),
             ("exposure.spec", |s| {
+                set(s, "Service", "garage", "/metadata/name", json!("garage-gateway"));
                 set(s, "GarageCluster", "garage", "/spec/gateway", json!({}))
             }),
+            ("exposure.condition", |s| remove(s, "Service", "garage")),
             ("exposure.spec", |s| {
                 set(
                     s,

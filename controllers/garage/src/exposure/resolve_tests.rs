@@ -885,6 +885,7 @@ fn a_label_that_is_not_allowed_is_refused_by_its_key() {
         let bucket = bucket(json!({ "ingress": { "labels": { key: "x" } } }));
         let cluster = storage();
         resolve(&Inputs {
+            web_service: None,
             bucket: &bucket,
             cluster: found(&cluster),
             grants: Vec::new(),

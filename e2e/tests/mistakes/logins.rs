@@ -11,6 +11,8 @@ const USERS: &str = "ada:{SHA}SOiC3PNELhDO3Q9MHT3+KuouPwQ=";
 pub(super) const AUTHORIZATION: &str = "Basic YWRhOm1pc3Rha2Vz";
 /// Traefik reaches a Service by its cluster IP, and Garage's has the first address of loopback.
 pub(super) const INGRESS_IP: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
+/// The Service with that address. It comes before those of the rows, which could get the address by chance.
+pub(super) const INGRESS_SERVICE: &str = "shared-login";
 
 pub(super) fn start(ip: Ipv4Addr, web: SocketAddr, application: u16) -> Result<LoginProxy> {
     let flags = format!(

@@ -5,7 +5,7 @@ use routewright_e2e::install::tyk_local::TykEndpoints;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
-use super::logins::AUTHORIZATION;
+use super::logins::{AUTHORIZATION, INGRESS_SERVICE};
 
 const GATEWAY_GROUP: &str = "gateway.networking.k8s.io";
 const GATEWAY_API: &str = "gateway.networking.k8s.io/v1";
@@ -195,10 +195,9 @@ impl Manifests<'_> {
             Setup::PrivateWebsite => {
                 return [&edge[..], &[GarageGrant, Filter], &garage, &clients[1..]].concat();
             }
-            Setup::Ingress => return [&[IngressClass][..], &garage].concat(),
+            Setup::Ingress | Setup::LoginIngress => return [&[IngressClass][..], &garage].concat(),
             Setup::Login => return [&edge[..], &[Login, Route]].concat(),
             Setup::LoginWebsite => return [&edge[..], &[GarageGrant, Login], &garage].concat(),
-            Setup::LoginIngress => return [&[IngressClass, Login][..], &garage].concat(),
             Setup::Definition => &[Document, Definition],
             Setup::Anonymous => &[AnonymousFilter, Filter],
             Setup::ListenerSet => &[ListenerSet, Filter],
@@ -229,6 +228,7 @@ impl Manifests<'_> {
                 self.name(Piece::Gateway) + "-tyk"
             }
             Piece::WebsiteRoute | Piece::WebsiteIngress => self.name(Piece::Bucket) + "-website",
+            Piece::Login if self.setup.is_ingress() => INGRESS_SERVICE.to_owned(),
             Piece::KeySecret => self.name(Piece::GarageKey),
             _ => self.name_with(piece, self.suffix),
         }
@@ -331,9 +331,6 @@ impl Manifests<'_> {
         );
         let backend = json!({"name": name, "port": address.port()});
         match piece {
-            Piece::Login if self.setup.is_ingress() => {
-                object["spec"] = json!({"clusterIP": address.ip(), "ports": ports})
-            }
             Piece::Cluster => {
                 object["spec"]["webApi"]["bindPort"] = self.around.web["ports"][0]["port"].clone()
             }

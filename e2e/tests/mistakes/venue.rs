@@ -162,7 +162,7 @@ impl Venue {
         self.cluster.control_plane().is_none()
     }
 
-    /// Creates the Service for the Ingresses. Without Pods, Traefik connects to its cluster IP.
+    /// Creates the Services for the Ingresses. Without Pods, Traefik connects to their cluster IPs.
     async fn publish_garage(&self) -> Result<()> {
         let mut service = json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": SHARED}, "spec": self.around.web});
         if !self.has_pods() {
@@ -177,7 +177,13 @@ impl Venue {
                 .await
                 .map_err(|e| e.to_string())
         };
-        wait::eventually("Garage's Service", LIMIT, apply).await.map(drop)
+        wait::eventually("Garage's Service", LIMIT, apply).await?;
+        if let Some(login) = self.around.logins.last() {
+            let service = json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": logins::INGRESS_SERVICE},
+                "spec": {"clusterIP": login.ip(), "ports": [{"name": "web", "port": login.port()}]}});
+            self.platform.apply(service).await?;
+        }
+        Ok(())
     }
 
     pub(super) async fn start_tyk(&self) -> Result<TykEndpoints> {

@@ -630,7 +630,7 @@ fn an_ingress_without_a_class_to_serve_it_is_exposed_and_says_so() {
             kind,
             &fresh(kind),
             finding,
-            &child(kind, ChildState::Created, Some(serving())),
+            &child(kind, ChildState::Created, Some(json!({}))),
         );
         told.remove(1);
         told

@@ -358,7 +358,7 @@ fn collect_names(path: &Path, names: &mut BTreeSet<String>) {
 /// A key has its whole state in its status, also during a rotation.
 async fn assert_key_needs_no_annotation() {
     let (world, key) = (World::new(), key_in("web", json!({})));
-    let mut story = world.story([token(TOKEN), handle(), key.clone()]).await;
+    let mut story = world.story([token(TOKEN), handle(), blog(), key.clone()]).await;
     story.restart(&key_flags()).await;
     let request = rotation_request("now");
     story.server.edit("GarageKey", "web", "app", request.clone());

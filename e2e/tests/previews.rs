@@ -203,6 +203,10 @@ async fn delete_previews(s: &Scenario, platform: &Platform) -> Result<()> {
             cluster = &stage;
         }
         deploy(&stage, &build_site(&stage, cluster)).await?;
+        // A burst of Admin calls can keep Garage from answering an upload in time.
+        if number % 5 == 4 {
+            await_status(&stage, "GarageKey", "KeyReady").await?;
+        }
         previews.push((stage, namespace));
     }
     for (number, (stage, _)) in previews.iter().enumerate() {
@@ -224,8 +228,10 @@ async fn delete_previews(s: &Scenario, platform: &Platform) -> Result<()> {
         stage.delete("Namespace", stage.ns()).await?;
     }
     // Then nothing is left of them
-    for ((stage, _), id) in previews.iter().zip(&ids) {
+    for (stage, _) in &previews {
         await_end(stage).await?;
+    }
+    for ((stage, _), id) in previews.iter().zip(&ids) {
         assert!(!platform.has_upload(id).await?);
         assert!(platform.garage.bucket_id(stage.ns()).await.is_err());
     }

@@ -32,7 +32,7 @@ fn name_login(backend: &Backend) -> String {
     }
 }
 
-/// Whether the backend is a Service of the bucket's cluster, or has Garage's web port.
+/// Whether the backend is a Service of the bucket's cluster, has that cluster's name, or has Garage's web port.
 fn is_garage(backend: &Backend, bucket: &Bucket, facts: &dyn Facts) -> bool {
     let (namespace, name) = cluster_of(bucket);
     let (BackendPort::Number(port), Ok(FoundCluster::Found(cluster))) =
@@ -49,6 +49,7 @@ fn is_garage(backend: &Backend, bucket: &Bucket, facts: &dyn Facts) -> bool {
         .as_deref()
         .unwrap_or(namespace_of(&bucket.metadata));
     web_port(cluster.spec.web_api.as_ref()).is_ok_and(|web| port == web || target == Some(web.into()))
+        || (namespace, backend.name.as_str()) == cluster_of(bucket)
         || is_service_of(&cluster, namespace, &backend.name, facts.cluster_domain())
 }
 

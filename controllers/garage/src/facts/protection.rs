@@ -33,10 +33,10 @@ pub(crate) fn is_marked(bucket: &Bucket, mark: &str) -> bool {
     bucket.annotations().contains_key(mark) || bucket.additions().shown_records.contains_key(mark)
 }
 
-/// Whether the website belongs behind a login. Only `private: false`, or the end of the exposure, ends that.
+/// Whether the website belongs behind a login. Only `private: false` ends that.
 pub(crate) fn needs_login(bucket: &Bucket) -> bool {
     let private = bucket.additions().private;
-    private.unwrap_or_else(|| bucket.spec.website_exposure.is_some() && is_marked(bucket, LOGIN_ANNOTATION))
+    private.unwrap_or_else(|| is_marked(bucket, LOGIN_ANNOTATION))
 }
 
 /// Whether the bucket should have [`PRIVATE_ANNOTATION`]. Only a list of filters, or the end of the route, removes it.

@@ -661,7 +661,7 @@ fn lost_login(world: &World<'_>, flags: &Flags, bucket: Object<'_>) -> Option<Re
 fn no_login(bucket: Object<'_>, site: &Site<'_>) -> Option<Refusal> {
     let reference = at(bucket.spec(), "/websiteExposure/backendRef");
     let is_garage = reference["port"] == site.port
-        || (reference["name"] == site.service()
+        || ((reference["name"] == site.service() || reference["name"] == site.cluster.name())
             && text(reference, "/namespace").unwrap_or(bucket.namespace()) == site.cluster.namespace());
     (backends::wants_login(bucket) && is_garage).then(|| Refusal::kept(Said::failed(&["straight to Garage"])))
 }

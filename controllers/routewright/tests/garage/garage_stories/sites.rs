@@ -560,6 +560,15 @@ async fn a_site_behind_a_login_that_is_replaced_by_an_open_manifest_gets_no_open
     assert_eq!(story.route(), None);
     assert!(story.says().contains("write private: false"), "{}", story.says());
 
+    // Neither a manifest without exposure in between nor a web port that the GarageCluster omits opens it.
+    let mut straight = open.clone();
+    straight["spec"]["websiteExposure"]["private"] = json!(true);
+    straight["spec"]["websiteExposure"]["backendRef"]["port"] = json!(8080);
+    for manifest in [&blog(), &open, &straight] {
+        replace(&mut story, manifest).await;
+        assert_eq!(story.route(), None, "{manifest}");
+    }
+
     open["spec"]["websiteExposure"]["private"] = json!(false);
     replace(&mut story, &open).await;
     assert!(story.route().is_some() && !story.bucket().to_string().contains("login-website"));

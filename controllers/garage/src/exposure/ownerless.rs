@@ -68,6 +68,10 @@ impl OwnerlessChildren {
         bucket: &Bucket,
         children: &Children,
     ) -> Report {
+        // A bucket that waits may still want them.
+        if children.0.is_empty() {
+            return report;
+        }
         let (namespace, all) = (namespace_of(&bucket.metadata), self.0.lock());
         all.iter()
             .filter(|child| child.namespace == namespace && child.bucket == name_of(&bucket.metadata))

@@ -911,7 +911,8 @@ fn each_half_has_no_right_of_the_other() {
         "gatewayclasses",
         "configmaps",
         "endpointslices",
-        "/services",
+        "create /services",
+        "patch /services",
         "list /secrets",
     ] {
         assert!(

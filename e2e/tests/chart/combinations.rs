@@ -7,7 +7,7 @@ use routewright_e2e::base::wait;
 use routewright_e2e::cluster::Namespace;
 use routewright_e2e::install::garage::{ADMIN, Garage, GarageOptions};
 use routewright_e2e::install::tyk::{NAME, Tyk, Which};
-use routewright_e2e::scenario::stage::{DOMAIN, GARAGE, Kind, Stage, squatter};
+use routewright_e2e::scenario::stage::{DOMAIN, GARAGE, Kind, Stage, build_web_service, squatter};
 use routewright_e2e::{Error, Result, Scenario, scenario};
 use serde_json::{Value, json};
 
@@ -213,6 +213,7 @@ async fn live(
             "spec": {"from": [{"kind": "GarageBucket", "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": away.name()}}}]},
         }))
         .await?;
+    at_home.apply(build_web_service(home.name(), "garage")).await?;
     for (kind, name) in [(Kind::Ingress, "by-ingress"), (Kind::Route, "by-route")] {
         // A name of its own: all releases share one Garage.
         let name = format!("{name}-{}-{}", release.name, home.name());

@@ -12,11 +12,11 @@ use routewright_crds::GarageCluster;
 use tokio::sync::Notify;
 
 use crate::{
-    admin::{AdminHttp, Endpoint, S3Api},
+    admin::AdminHttp,
     admin_access::{Access, HttpAccess},
     bucket::{
-        self, BucketController, BucketEffects, KeyCheck, LocateS3, OldAliases, on_alias_move,
-        on_alias_release, ownership::Rivals, progress::is_generation_due,
+        self, BucketController, BucketEffects, KeyCheck, OldAliases, on_alias_move, on_alias_release,
+        ownership::Rivals, progress::is_generation_due,
     },
     connect_only::{self, ClusterController, HandleReason, Probe, on_target},
     exposure,
@@ -161,21 +161,9 @@ fn register_buckets(operator: Operator, caches: &Caches, options: &Options) -> O
             caches,
             options.access.clone(),
             rivals,
-            locate_s3_in(options.cluster_domain.clone()),
             new_reservations,
         ))
         .status(bucket::CONTRACT)
-}
-
-/// A bucket is emptied at the address that the Secrets of keys hold.
-fn locate_s3_in(cluster_domain: String) -> LocateS3 {
-    Box::new(move |cluster, target| {
-        let location = key::locate_s3(cluster, target, &cluster_domain)?;
-        Some(S3Api {
-            endpoint: Endpoint::parse(&location.endpoint).ok()?,
-            region: location.region,
-        })
-    })
 }
 
 fn watch_aliases(

@@ -51,7 +51,7 @@ impl Call {
     pub fn purpose(self) -> &'static str {
         match self {
             Self::GetClusterHealth => {
-                "the probe of a connect-only GarageCluster; without it the phase shows only that the token is accepted"
+                "the probe of a GarageCluster with `connectTo`; without it the phase shows only that the token is accepted"
             }
             Self::GetBucketInfo => {
                 "every bucket: find it and compare it; the probe, where GetClusterHealth is refused"

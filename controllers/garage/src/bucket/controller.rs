@@ -67,6 +67,7 @@ impl Controller for BucketController {
             work.unserved = keys.find_unserved(&request.object)?;
         }
         if let BucketPlan::Work(work) = &mut planned {
+            work.known.rival_reservations = self.rivals.list_reservations(&request.object);
             work.known.held_aliases = self.old_aliases.list_held(&request.object, work);
         }
         Ok(Plan::new(planned))

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{
     admin::{BucketId, BucketInfo, BucketQuotas},
-    facts::alias::is_reservation,
+    facts::alias::{RESERVATION_PREFIX, is_reservation},
 };
 
 pub(super) fn next_step(wanted: &WantedBucket, known: &Known, observed: &Observed) -> Step {
@@ -147,32 +147,53 @@ fn next_adopting(
             Lookup::Found(_) | Lookup::Absent => {}
         }
     }
-    // A backup can date from between the binding of the alias and the removal of the reservation.
-    let is_being_created = |info: &BucketInfo| {
-        let is_inherited =
-            |other: &String| known.reservation.as_ref() == Some(other) && info.has_alias(alias);
-        let mut aliases = info.global_aliases.iter();
-        aliases.any(|other| is_reservation(other) && *other != own && !is_inherited(other))
-    };
     match &observed.by_id {
         Lookup::Unknown => Ok(Step::Look(Question::Id(id))),
-        Lookup::Found(info) if is_being_created(info) => Err(Refusal::new(
-            RefusalReason::BucketClaimed,
-            "spec.bucketId",
-            "this bucket is being created for another object (it has a reservation \
-                 alias); if that object is gone, remove the reservation alias in Garage",
-        )),
-        // The settings come first: a bucket with a recorded id and no such record gets exactly its spec.
-        Lookup::Found(info) => Ok(match KeptSettings::find(wanted, info) {
-            kept if kept == known.kept => Step::PersistBucketId(id),
-            kept => Step::PersistKept(kept),
-        }),
+        Lookup::Found(info) => {
+            if let Some(step) = inherit_reservation(known, info, &own, alias)? {
+                return Ok(step);
+            }
+            // The settings come first: a bucket with a recorded id and no such record gets exactly its spec.
+            Ok(match KeptSettings::find(wanted, info) {
+                kept if kept == known.kept => Step::PersistBucketId(id),
+                kept => Step::PersistKept(kept),
+            })
+        }
         Lookup::Absent => Err(Refusal::new(
             RefusalReason::BucketNotFound,
             "spec.bucketId",
             "Garage has no bucket with this id",
         )),
     }
+}
+
+/// Records the reservation that an earlier object has left on an adopted bucket, so that a later step removes it.
+fn inherit_reservation(
+    known: &Known,
+    info: &BucketInfo,
+    own: &str,
+    alias: &str,
+) -> Result<Option<Step>, Refusal> {
+    let mut others = info
+        .global_aliases
+        .iter()
+        .filter(|other| is_reservation(other) && *other != own);
+    let Some(other) = others.next() else {
+        return Ok(None);
+    };
+    let is_recorded = known.reservation.as_ref() == Some(other);
+    // A backup can date from between the binding of the alias and the removal of the reservation.
+    let is_restored = is_recorded && info.has_alias(alias);
+    let is_abandoned = other.starts_with(RESERVATION_PREFIX) && !known.rival_reservations.contains(other);
+    if (is_restored || is_abandoned) && others.next().is_none() {
+        return Ok((!is_recorded).then(|| Step::PersistReservation(other.clone())));
+    }
+    Err(Refusal::new(
+        RefusalReason::BucketClaimed,
+        "spec.bucketId",
+        "this bucket is being created for another object (it has a reservation \
+         alias); if that object is gone, remove the reservation alias in Garage",
+    ))
 }
 
 fn next_recorded(
@@ -275,7 +296,7 @@ fn pick_alias_step(
     if is_removable(&own) {
         return Ok(Some(Step::DropReservation(id, own)));
     }
-    // The backup of a half-made bucket has the reservation of the earlier object.
+    // A half-made bucket that was restored or retained has the reservation of the earlier object.
     if let Some(earlier) = known
         .reservation
         .as_ref()
@@ -306,7 +327,7 @@ fn next_deleting(
             RefusalReason::BucketNotEmpty,
             "spec.deletionPolicy",
             "the bucket still holds objects and is kept; empty \
-             it, or set deletionPolicy: Retain",
+             it, set emptyOnDelete to destroy them, or set deletionPolicy: Retain",
         ))));
     }
     if let Some(id) = recorded_id(known)? {

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::{
     BlockReason, BucketController, BucketPlan, BucketState, Creation, Doubt, DriveError, End, Known,
-    LocateS3, RESERVATION_ANNOTATION, Recorder, RefusalReason, Usage, WantedBucket, Work,
+    Recorder, RefusalReason, Usage, WantedBucket, Work,
     alias_binds::AliasBinds,
     doubts::Doubts,
     drive,
@@ -67,7 +67,6 @@ impl BucketEffects {
         caches: &Caches,
         access: Arc<dyn Access>,
         rivals: Rivals,
-        locate_s3: LocateS3,
         new_reservations: PerObject<String>,
     ) -> Self {
         Self {
@@ -75,7 +74,6 @@ impl BucketEffects {
                 access: Arc::clone(&access),
                 caches: caches.clone(),
                 rivals: rivals.clone(),
-                locate_s3,
                 memory: PerObject::default(),
             },
             retentions: Retentions {
@@ -211,6 +209,10 @@ impl BucketEffects {
         {
             // The token may have changed since it was read. `known` holds the records of the first run.
             end = drive(admin.as_ref(), &recorder, wanted, &mut known).await;
+        }
+        if let Some(alias) = known.reservation.as_ref().filter(|_| known.bucket_id.is_none()) {
+            self.new_reservations
+                .insert(&wanted.namespace, &wanted.name, &wanted.uid, alias.clone());
         }
         let is_gone = end == Ok(End::Gone);
         for alias in (work.known.aliases.iter()).filter(|alias| is_gone || !known.aliases.contains(alias)) {
@@ -401,16 +403,7 @@ impl Recorder for ObjectRecorder<'_> {
         self.effects.rivals.reserve_id(self.bucket, id)
     }
     async fn persist_annotation(&self, key: &str, value: Option<&str>) -> Result<(), ReconcileError> {
-        self.owner.annotate(key, value).await?;
-        if let Some(alias) = value.filter(|_| key == RESERVATION_ANNOTATION) {
-            let WantedBucket {
-                namespace, name, uid, ..
-            } = self.wanted;
-            self.effects
-                .new_reservations
-                .insert(namespace, name, uid, alias.to_owned());
-        }
-        Ok(())
+        self.owner.annotate(key, value).await
     }
     async fn persist_status_bucket_id(&self, id: &BucketId) -> Result<(), ReconcileError> {
         if let Err(error) = self.effects.retentions.end_claims(self.bucket, id).await {
@@ -436,9 +429,6 @@ impl ObjectRecorder<'_> {
             self.effects.rivals.release_id(self.bucket);
         }
         answer?;
-        self.effects
-            .new_reservations
-            .remove(&self.wanted.namespace, &self.wanted.name);
         // Another process may have recorded the id for another object, before a change of leader. The cache shows all
         // records in the order of their versions: once it shows this one, it shows every earlier one, and the next run
         // judges by them. No other object can have recorded a bucket that was made for this one.

@@ -15,8 +15,8 @@ use super::{
     ownership::Rivals,
 };
 use crate::{
-    admin::{AdminError, AdminErrorClass, BucketId, GarageAdmin, S3Api},
-    connect_only::{admin_access::Access, follow},
+    admin::{AdminError, AdminErrorClass, BucketId, GarageAdmin},
+    connect_only::{S3Address, admin_access::Access, follow, locate_s3},
     facts::{Bucket, Facts as _, FoundCluster, NotReady, caches::Caches, reference::cluster_of},
     last_access::LastAccess,
 };
@@ -24,9 +24,6 @@ use crate::{
 const FIELD: &str = "spec.emptyOnDelete";
 /// The time for retries if the object is retained or has no cluster. Such an object does not wait for Garage.
 const PATIENCE: Duration = Duration::from_secs(60);
-
-/// Finds the S3 API of a cluster whose Admin API is that of the second one.
-pub(crate) type LocateS3 = Box<dyn Fn(&GarageCluster, &GarageCluster) -> Option<S3Api> + Send + Sync>;
 
 /// The state in which the deletion finds the bucket.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,7 +42,6 @@ pub(super) struct Emptier {
     pub access: Arc<dyn Access>,
     pub caches: Caches,
     pub rivals: Rivals,
-    pub locate_s3: LocateS3,
     pub memory: PerObject<EmptyingMemory>,
 }
 
@@ -71,7 +67,8 @@ impl Emptier {
             && let BucketPlan::Work(work) = plan
             && let Some(cluster) = self.find_cluster(bucket)
         {
-            let api = (self.locate_s3)(&cluster, &work.target.cluster);
+            let api = locate_s3(&cluster, &work.target.cluster, self.caches.cluster_domain())
+                .and_then(S3Address::into_api);
             self.memory_of(bucket).update(|memory| memory.api = api);
         }
     }

@@ -119,6 +119,8 @@ pub struct Known {
     pub is_emptying: bool,
     /// Another GarageBucket (`namespace/name`) that owns the bucket. This object then neither adopts, changes nor deletes it.
     pub claimed_by: Option<String>,
+    /// The reservations under which other objects are creating their buckets. Listed only for an adoption.
+    pub rival_reservations: Vec<String>,
     /// Creations for this object that were not answered.
     pub creation: Creation,
     /// The bucket of a deleted object held objects when Garage last said so.

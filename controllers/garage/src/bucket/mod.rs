@@ -42,7 +42,6 @@ pub(crate) use alias_moves::{on_alias_move, on_alias_release};
 pub use controller::BucketController;
 pub use drive::{DriveError, Recorder, drive};
 pub use effects::{BucketEffects, FINALIZER};
-pub(crate) use emptying::LocateS3;
 pub use inputs::{
     ALIASES_ANNOTATION, Creation, Deletion, Doubt, Known, RESERVATION_ANNOTATION, Size, Unsupported,
     WantedBucket, parse_aliases, website_documents,

@@ -354,12 +354,18 @@ fn a_bucket_that_somebody_has_or_makes_is_not_adopted() {
     assert!(message.contains("other/shop"), "{message}");
 
     let being_made = reservation_alias("other", "shop", "1");
-    let (reason, ..) = refused(next_step(&adopt, &Known::default(), &seen(found(&[&being_made]))));
-    assert_eq!(reason, RefusalReason::BucketClaimed);
+    let beside_creator = Known {
+        rival_reservations: vec![being_made.clone()],
+        ..Known::default()
+    };
+    for reservation in [&being_made, "cosi-rsv-1"] {
+        let (reason, ..) = refused(next_step(&adopt, &beside_creator, &seen(found(&[reservation]))));
+        assert_eq!(reason, RefusalReason::BucketClaimed);
+    }
     // a restored object may take a bucket that its predecessor had already named
     let restored = Known {
         reservation: Some(being_made.clone()),
-        ..Known::default()
+        ..beside_creator
     };
     let (reason, ..) = refused(next_step(&adopt, &restored, &seen(found(&[&being_made]))));
     assert_eq!(reason, RefusalReason::BucketClaimed);

@@ -4,12 +4,14 @@
 pub mod admin_access;
 mod cluster_ref;
 mod controller;
+mod s3_address;
 mod spec;
 mod verdict;
 
 pub use cluster_ref::{Followed, follow};
 pub use controller::{CONTRACT, ClusterController, ClusterPlan};
 pub(crate) use controller::{Probe, on_target};
+pub(crate) use s3_address::{S3Address, locate_s3};
 pub use spec::{HandleSpec, TokenRef};
 pub use verdict::{HANDLE_INTERVAL, HandlePhase, HandleReason, HandleVerdict, judge_probe};
 

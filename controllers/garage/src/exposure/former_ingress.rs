@@ -30,6 +30,11 @@ pub(super) fn keep_served_ingress(
         ..
     }) = &plan.verdict
         && let Via::Ingress(settings) = &resolved.via
+        && (dead_end.is_some()
+            || matches!(
+                ClassState::of(None, settings.class.as_deref(), classes),
+                ClassState::Missing(_)
+            ))
         && let Some(live) = find_bridge(KIND, bucket, facts)
         && let Some(blocked) = blame_class(bucket, &live, settings.class.as_deref(), classes)
             .or_else(|| blame_backend(bucket, &live, dead_end.as_deref()?, facts))

@@ -41,7 +41,6 @@ pub use effects::{Clock, FINALIZER};
 pub use inputs::ROTATE_ANNOTATION;
 pub use problem::KeyReason;
 pub(crate) use report::CONTRACT;
-pub(crate) use secret::locate_s3;
 
 pub use crate::facts::foreign_key::FOREIGN_FINALIZER;
 

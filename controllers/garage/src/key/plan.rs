@@ -11,14 +11,14 @@ use super::{
     problem::{KeyProblem, KeyReason},
     record::KeyRecord,
     restored::list_named_buckets,
-    secret::{S3Location, SecretLayout, locate_s3},
+    secret::{S3Location, SecretLayout},
     step::{KeyEnd, KeyObservations, KeyStep},
     validate::{read_all_buckets, validate_spec},
     website::{WebsiteEntries, find_website_entries},
 };
 use crate::{
     admin::Credentials,
-    connect_only::{Followed, follow},
+    connect_only::{Followed, follow, locate_s3},
     facts::{
         Facts, FoundCluster, NotReady,
         foreign_key::is_foreign,

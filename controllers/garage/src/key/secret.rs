@@ -4,74 +4,28 @@ use std::collections::BTreeMap;
 
 use k8s_openapi::{ByteString, api::core::v1::Secret};
 use reconcile_kit::{ApiKind, Child, Desired};
-use routewright_crds::{GarageCluster, GarageKey, PREFIX, key::SecretTemplate};
+use routewright_crds::{GarageKey, PREFIX, key::SecretTemplate};
 use serde_json::json;
 
 use super::problem::{KeyProblem, KeyReason};
 use crate::{
-    admin::{Credentials, Endpoint, KeyId, SecretKey},
-    connect_only::HandleSpec,
+    admin::{Credentials, KeyId, SecretKey},
     exposure::names::{is_label_value, is_metadata_key, is_subdomain},
-    facts::{
-        cluster::{Shape, port_number},
-        reference::{name_of, namespace_of, non_empty},
-    },
+    facts::reference::{name_of, non_empty},
 };
 
 pub(super) const SECRETS: ApiKind = ApiKind::new("", "v1", "Secret", "secrets");
 const ID_ENTRY: &str = "access-key-id";
 const SECRET_ENTRY: &str = "secret-access-key";
-const DEFAULT_S3_PORT: u16 = 3900;
 
 /// The values of a Secret apart from the credentials.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct S3Location {
+pub(super) struct S3Location {
     pub endpoint: String,
     pub region: String,
     pub bucket: Option<String>,
     /// The name and value of each entry with a URL of the website.
     pub website: Vec<(String, String)>,
-}
-
-/// Finds the S3 API of `cluster`, whose Admin API is that of `target`.
-pub(crate) fn locate_s3(
-    cluster: &GarageCluster,
-    target: &GarageCluster,
-    cluster_domain: &str,
-) -> Option<S3Location> {
-    let specs = [&cluster.spec, &target.spec];
-    let apis = || specs.iter().filter_map(|spec| spec.s3_api.as_ref());
-    let port = apis().find_map(|api| {
-        let of_address = api
-            .bind_address
-            .as_deref()
-            .and_then(|a| a.rsplit_once(':')?.1.parse().ok());
-        of_address.or_else(|| port_number(api.bind_port?))
-    });
-    let port = port.unwrap_or(DEFAULT_S3_PORT);
-    let declared = specs
-        .iter()
-        .find_map(|spec| non_empty(&spec.connect_to.as_ref()?.s3_api_endpoint));
-    // One Service fronts both the web API and the S3 API.
-    let endpoint = match (
-        declared,
-        Shape::of(&target.spec).web_service(name_of(&target.metadata)),
-    ) {
-        (Some(url), _) => Endpoint::parse(url).ok()?.to_string(),
-        (None, Some(service)) => format!(
-            "http://{service}.{}.svc.{cluster_domain}:{port}",
-            namespace_of(&target.metadata)
-        ),
-        (None, None) => Endpoint::parse(&HandleSpec::of(target)?.endpoint?)
-            .ok()?
-            .with_port(port),
-    };
-    let region = apis().find_map(|api| non_empty(&api.region)).unwrap_or("garage");
-    Some(S3Location {
-        endpoint,
-        region: region.to_owned(),
-        ..S3Location::default()
-    })
 }
 
 fn is_word(text: &str) -> bool {

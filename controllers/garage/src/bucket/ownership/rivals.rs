@@ -14,7 +14,7 @@ use routewright_crds::{GarageBucket, GarageCluster};
 use super::claims::{Claims, Key, holder};
 use crate::{
     admin::{BucketId, CanonicalEndpoint, Endpoint},
-    bucket::{RefusalReason, inputs::recorded_id},
+    bucket::{Known, RefusalReason, inputs::recorded_id},
     connect_only::{HandleReason, HandleSpec, admin_access::admin_spec, follow},
     facts::{
         Bucket, Facts, FoundCluster,
@@ -104,6 +104,22 @@ impl Rivals {
                 && [recorded_id(other), other.spec.bucket_id.as_deref()].contains(&Some(id.as_str()))
         };
         !self.buckets.store().filter(is_rival).is_empty()
+    }
+
+    /// Lists the reservations of the other objects that have not recorded a bucket yet, if this object is about to adopt one.
+    pub(crate) fn list_reservations(&self, bucket: &GarageBucket) -> Vec<String> {
+        if bucket.spec.bucket_id.is_none() || recorded_id(bucket).is_some() {
+            return Vec::new();
+        }
+        // An object that adopts the same bucket may have recorded its reservation too.
+        let unbound = self
+            .buckets
+            .store()
+            .filter(|other| other.spec.bucket_id != bucket.spec.bucket_id && recorded_id(other).is_none());
+        unbound
+            .iter()
+            .filter_map(|other| Known::recall(other).reservation)
+            .collect()
     }
 
     /// Releases the claim after the write that records the id was refused.

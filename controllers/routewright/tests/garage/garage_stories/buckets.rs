@@ -375,6 +375,19 @@ async fn an_alias_that_is_taken_while_the_bucket_is_made_costs_no_record_of_it()
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_bucket_that_was_retained_during_its_creation_is_adopted_and_loses_its_reservation() {
+    let world = World::new();
+    let left = routewright_garage::bucket::reservation_alias("web", "blog", "gone");
+    let id = world.garage.create_bucket(&left).await.unwrap().id;
+    let mut story = world.story([token(TOKEN), handle()]).await;
+    put(&story.server, blog_with(json!({"bucketId": id.as_str()})));
+    after(&mut story, 30).await;
+    assert_eq!(phase(&story), "Ready");
+    assert_eq!(world.buckets().await, [["blog"]]);
+    assert_eq!(status(&story, "creationRecord"), Value::Null);
+}
+
+#[tokio::test(start_paused = true)]
 async fn two_objects_do_not_have_one_bucket() {
     let world = World::new();
     let mut story = world.ready(blog()).await;

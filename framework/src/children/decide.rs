@@ -43,6 +43,20 @@ pub(super) enum Decision {
     Foreign { live: Arc<Child>, owner: String },
 }
 
+impl Decision {
+    /// Returns the object that the decision changes.
+    pub(super) fn find_changed(&self) -> Option<&Arc<Child>> {
+        match self {
+            Self::Update { live, .. } | Self::TakeOver { live } | Self::Trim { live, .. } => Some(live),
+            _ => None,
+        }
+    }
+
+    pub(super) fn is_write(&self) -> bool {
+        matches!(self, Self::Create) || self.find_changed().is_some()
+    }
+}
+
 /// Decides the action for a child whose intent has this `hash`.
 pub(super) fn decide_child(
     desired: &Desired,
@@ -52,13 +66,10 @@ pub(super) fn decide_child(
     known: &Remembered,
 ) -> Decision {
     let decision = compare(desired, hash, stamp, cached, known);
-    let live = match &decision {
-        Decision::Create => None,
-        Decision::Update { live, .. } | Decision::TakeOver { live } | Decision::Trim { live, .. } => {
-            Some(live)
-        }
-        _ => return decision,
-    };
+    if !decision.is_write() {
+        return decision;
+    }
+    let live = decision.find_changed();
     if let Some(live) = live.filter(|live| stamp.is_behind(live)) {
         return Decision::Behind {
             live: Arc::clone(live),

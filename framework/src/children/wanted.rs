@@ -162,14 +162,8 @@ impl WantedChild<'_> {
     /// Whether the decision writes on another version than the plan has read. Each request names the decision's version, so
     /// the API server refuses a still later one.
     fn is_outdated(&self, decision: &Decision) -> bool {
-        let live = match decision {
-            Decision::Create => None,
-            Decision::Update { live, .. } | Decision::TakeOver { live } | Decision::Trim { live, .. } => {
-                Some(&**live)
-            }
-            _ => return false,
-        };
-        self.basis.is_some_and(|basis| basis.is_outdated(live))
+        let live = decision.find_changed().map(Arc::as_ref);
+        decision.is_write() && self.basis.is_some_and(|basis| basis.is_outdated(live))
     }
 
     /// Whether this object had this intent before, so that a write now undoes another client's change.

@@ -21,5 +21,5 @@ mod response;
 pub use client::{CaError, MayWrite, build_client, join_url, parse_ca_bundle};
 pub use message::{Credential, describe_error, one_line};
 pub use proxy::{HttpsProxy, ProxyError};
-pub use resolver::{find_cluster_domain, lookup_host};
+pub use resolver::{find_cluster_domain, find_dns_service, lookup_host};
 pub use response::{BodyError, LimitedBody, redirect_target, retry_after};

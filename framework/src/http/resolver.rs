@@ -92,6 +92,29 @@ fn parse_cluster_domain(resolv_conf: &str) -> Option<String> {
     (is_of_kubelet && domain.split('.').all(crate::dns::is_dns_label)).then_some(domain)
 }
 
+/// Returns this Pod's only name server if that is a Service, which every node reaches under the same address.
+pub fn find_dns_service() -> Option<IpAddr> {
+    let api_server = std::env::var("KUBERNETES_SERVICE_HOST").ok()?.parse().ok()?;
+    parse_dns_service(&fs::read_to_string("/etc/resolv.conf").ok()?, api_server)
+}
+
+/// Installers give the first address for Services to the API server, and one of the next to DNS.
+fn parse_dns_service(resolv_conf: &str, api_server: IpAddr) -> Option<IpAddr> {
+    let mut servers = resolv_conf
+        .lines()
+        .filter_map(|line| line.strip_prefix("nameserver"));
+    let server = servers.next()?.trim().parse().ok()?;
+    let (first, own) = (to_bits(api_server), to_bits(server));
+    (first % 16 == 1 && own > first && own / 16 == first / 16 && servers.next().is_none()).then_some(server)
+}
+
+fn to_bits(address: IpAddr) -> u128 {
+    match address {
+        IpAddr::V4(address) => address.to_ipv6_mapped().to_bits(),
+        IpAddr::V6(address) => address.to_bits(),
+    }
+}
+
 /// Resolves a host as the clients of [`build_client`](super::build_client) do.
 ///
 /// # Errors
@@ -165,6 +188,25 @@ mod tests {
                 domain,
                 "{resolv_conf}"
             );
+        }
+    }
+
+    #[test]
+    fn only_a_single_name_server_next_to_the_api_server_is_a_service() {
+        for (servers, api_server, is_service) in [
+            ("10.96.0.10", "10.96.0.1", true),
+            ("fd00:10:96::a", "fd00:10:96::1", true),
+            ("169.254.20.10", "10.96.0.1", false),
+            ("192.0.2.12", "192.0.2.10", false),
+            ("127.0.0.53", "127.0.0.1", false),
+            ("10.96.0.10\nnameserver 192.0.2.1", "10.96.0.1", false),
+            ("", "10.96.0.1", false),
+        ] {
+            let found = parse_dns_service(
+                &format!("{CLUSTER}\nnameserver {servers}\n"),
+                api_server.parse().unwrap(),
+            );
+            assert_eq!(found, is_service.then(|| servers.parse().unwrap()), "{servers}");
         }
     }
 

@@ -8,7 +8,7 @@ use kube::Client;
 use reconcile_kit::{
     cache::Scope,
     dns::is_dns_label,
-    http::find_cluster_domain,
+    http::{find_cluster_domain, find_dns_service},
     run::{
         LeaseTiming,
         probes::{Endpoint, ServeError},
@@ -375,6 +375,7 @@ impl RunArgs {
             cluster: cluster.map(str::to_owned),
             planes: PlaneDefaults {
                 search_domain: find_cluster_domain().map(str::to_owned),
+                dns_service: find_dns_service(),
                 images: ImageSource::new(self.tyk_image_registry.as_deref(), &self.tyk_image_pull_secrets)
                     .map_err(Failure::usage)?,
             },

@@ -1,10 +1,15 @@
 //! The defaults that all data planes take from the operator's own installation. Pure.
 
+use std::net::IpAddr;
+
 use reconcile_kit::{Child, Desired};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::objects::{managed::ManagedSettings, text::is_object_name};
+use crate::{
+    data_plane::tyk_settings::{NDOTS, join_search_domains},
+    objects::{managed::ManagedSettings, text::is_object_name},
+};
 
 /// Records on the Deployment of Redis where its image comes from.
 const ANNOTATION: &str = "routewright.dev/image-source";
@@ -14,8 +19,24 @@ const ANNOTATION: &str = "routewright.dev/image-source";
 pub struct PlaneDefaults {
     /// The cluster's domain, as the operator found it in its own Pod. A setting could be wrong, and would cut Tyk off from Redis.
     pub search_domain: Option<String>,
+    /// The cluster's name server, if it has the same address on every node.
+    pub dns_service: Option<IpAddr>,
     /// `--tyk-image-registry` and `--tyk-image-pull-secrets`
     pub images: ImageSource,
+}
+
+impl PlaneDefaults {
+    /// Builds the fields of Tyk's Pod that configure its resolver. A Tyk without cgo reads no variable for that, and the kubelet
+    /// leaves out the node's search domains only for a Pod that names its name server.
+    pub(super) fn build_dns(&self, namespace: &str) -> Value {
+        let options = json!([{"name": "ndots", "value": NDOTS.to_string()}]);
+        let (Some(server), Some(domain)) = (self.dns_service, &self.search_domain) else {
+            return json!({"dnsConfig": {"options": options}});
+        };
+        let domains = join_search_domains(namespace, domain);
+        let searches = Vec::from_iter(domains.split(' '));
+        json!({"dnsPolicy": "None", "dnsConfig": {"nameservers": [server], "searches": searches, "options": options}})
+    }
 }
 
 /// The registry of the default images, and further pull secrets. By default Docker Hub, without any.

@@ -36,6 +36,7 @@ fn plan_with(
         redis_lacks_image,
         defaults: &PlaneDefaults {
             search_domain: Some("corp.test".to_owned()),
+            dns_service: Some([10, 96, 0, 10].into()),
             images: ImageSource::new(registry, registry.map(|_| "pull".to_owned()).as_slice()).unwrap(),
         },
         operator_namespace: None,
@@ -104,6 +105,19 @@ fn tyk_searches_only_the_clusters_domains_unless_the_context_names_others() {
             [wanted]
         );
     }
+}
+
+#[test]
+fn only_the_pods_of_tyk_name_the_dns_service() {
+    let plan = plan_with(None, json!({}), None, false);
+    let tyk = find_pod(&plan, TYK);
+    assert_eq!(tyk["dnsPolicy"], "None");
+    assert_eq!(tyk["dnsConfig"]["nameservers"], json!(["10.96.0.10"]));
+    assert_eq!(
+        tyk["dnsConfig"]["searches"],
+        json!(["web.svc.corp.test", "svc.corp.test", "corp.test"])
+    );
+    assert_eq!(find_pod(&plan, REDIS)["dnsPolicy"], Value::Null);
 }
 
 #[test]

@@ -12,7 +12,7 @@ use super::{
 use crate::{
     data_plane::{
         managed::{CONTROL_PORT, MAIN_PORT},
-        tyk_settings::{NDOTS, POLICIES_PATH},
+        tyk_settings::POLICIES_PATH,
     },
     objects::managed::{ContainerSettings, ManagedSettings},
     sync::{GATE_HOST, MARKER_HOST, MARKER_PATH},
@@ -79,11 +79,11 @@ pub(super) fn build_tyk(
     let pod = json!({
         // After the drain, Tyk waits up to 30 s for open requests, except those of HTTP/2 without TLS.
         "terminationGracePeriodSeconds": drain_seconds + 35,
-        "dnsConfig": {"options": [{"name": "ndots", "value": NDOTS.to_string()}]},
         "topologySpreadConstraints": spread.unwrap_or_else(|| spread_over_nodes(name)),
         "containers": [complete_container(container, &settings.tyk, (&defaults.images.locate(TYK_IMAGE), resources))],
         "volumes": volumes,
     });
+    let pod = merge([pod, defaults.build_dns(&shared.names.tyk.namespace)]);
     let spec = json!({
         "selector": {"matchLabels": select_pods(name)},
         "strategy": {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 0, "maxSurge": "25%"}},

@@ -164,6 +164,38 @@ impl ManagedSettings {
         })
     }
 
+    /// Reads the settings of a Gateway from the OperatorContext of its class and its `own`. `None` unless the class is managed.
+    pub fn of_contexts(class: &Value, own: &Value) -> Option<Self> {
+        let [class, own] = [class, own].map(|context| {
+            Field::root(context, "spec")
+                .collect(|spec| Self::read(spec.field("managed")))
+                .0
+        });
+        Some(class?.override_with(&own.unwrap_or_default()))
+    }
+
+    /// Whether the container of Tyk has a memory limit.
+    pub fn has_memory_limit(&self) -> bool {
+        self.tyk.find_memory_limit().is_some()
+    }
+
+    /// Whether Tyk refuses a body above some size.
+    pub fn bounds_uploads(&self) -> bool {
+        match self
+            .env
+            .iter()
+            .find(|(name, _)| name == "TYK_GW_HTTPSERVEROPTIONS_MAXREQUESTBODYSIZE")
+        {
+            Some((_, variable)) => variable.get("value").is_none_or(|value| value != "0"),
+            None => self.max_request_bytes > Some(0),
+        }
+    }
+
+    /// Whether API keys outlive the Pod of the generated Redis.
+    pub fn keeps_keys(&self) -> bool {
+        self.has_redis_volume() || self.redis_secret.is_some()
+    }
+
     /// Returns these settings of a class with the fields that the `own` context of a Gateway may override.
     pub(crate) fn override_with(&self, own: &Self) -> Self {
         let class = self.clone();

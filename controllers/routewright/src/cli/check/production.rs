@@ -1,6 +1,9 @@
 //! Advises on what managed Gateways lack for production. Every finding is a warning at most, so no exit code depends on it. Pure.
 
-use routewright_tyk::{model::MEMORY_LOW, objects::Key};
+use routewright_tyk::{
+    model::MEMORY_LOW,
+    objects::{Key, managed::ManagedSettings},
+};
 use serde_json::Value;
 
 use crate::cli::{
@@ -17,45 +20,15 @@ const MAX_NAMED: usize = 10;
 /// `spec.managed` of the contexts of one Gateway.
 struct GatewayContexts<'a> {
     gateway: Key,
-    class: &'a Value,
-    own: &'a Value,
+    settings: ManagedSettings,
     /// The Gateway's condition while its routes are near the memory limit.
     memory_low: Option<&'a Value>,
-}
-
-impl GatewayContexts<'_> {
-    /// Returns a field that the Gateway's own context may replace.
-    fn read(&self, path: &str) -> &Value {
-        Some(self.own.at(path))
-            .filter(|own| !own.is_null())
-            .unwrap_or(self.class.at(path))
-    }
-
-    fn has_memory_limit(&self) -> bool {
-        // The operator ignores the Gateway's resources if they have an unknown field.
-        let own = self.own.at("resources").as_object();
-        let is_used = own.is_some_and(|own| own.keys().all(|name| name == "limits" || name == "requests"));
-        let context = if is_used { self.own } else { self.class };
-        !context.at("resources.limits.memory").is_null()
-    }
-
-    fn bounds_uploads(&self) -> bool {
-        let mut variables = self.class.items("env").iter();
-        match variables.find(|one| one.text("name") == "TYK_GW_HTTPSERVEROPTIONS_MAXREQUESTBODYSIZE") {
-            Some(variable) => variable.text("value") != "0",
-            None => self.read("maxRequestBytes").as_i64() > Some(0),
-        }
-    }
-
-    fn keeps_keys(&self) -> bool {
-        *self.read("redis.persistent") == true || !self.class.text("redis.secretName").is_empty()
-    }
 }
 
 /// A setting that a Gateway should have.
 struct Advice {
     subject: &'static str,
-    is_followed: fn(&GatewayContexts<'_>) -> bool,
+    is_followed: fn(&ManagedSettings) -> bool,
     reason: &'static str,
     risk: &'static str,
     remedy: &'static str,
@@ -64,21 +37,21 @@ struct Advice {
 const ADVICE: [Advice; 3] = [
     Advice {
         subject: "Memory limit",
-        is_followed: |contexts| contexts.has_memory_limit(),
+        is_followed: ManagedSettings::has_memory_limit,
         reason: "NoMemoryLimit",
         risk: "Tyk can use up the memory of its node",
         remedy: "Set spec.managed.resources.limits.memory of the OperatorContext (chart: tyk.managed.settings).",
     },
     Advice {
         subject: "Bound on uploads",
-        is_followed: |contexts| contexts.bounds_uploads(),
+        is_followed: ManagedSettings::bounds_uploads,
         reason: "UnboundedUploads",
         risk: "one large upload can end a Pod of Tyk",
         remedy: "Set spec.managed.maxRequestBytes of the OperatorContext (chart: tyk.managed.settings), unless clients stream by gRPC.",
     },
     Advice {
         subject: "Durable keys",
-        is_followed: |contexts| contexts.keeps_keys(),
+        is_followed: ManagedSettings::keeps_keys,
         reason: "KeysInMemory",
         risk: "API keys, quotas and rate counters are lost with the Pod of Valkey",
         remedy: "Create the claim NAME-tyk-redis and set spec.managed.redis.persistent, or bring a Redis with spec.managed.redis.secretName.",
@@ -112,8 +85,8 @@ pub(super) fn check_production(
 
 /// Leaves out a Gateway whose class or context does not exist: its status says so.
 fn list_managed<'a>(snapshot: &'a Snapshot, namespace: &str) -> Result<Vec<GatewayContexts<'a>>, Gap> {
-    let read_managed = |key: Key| match snapshot.get(kinds::CONTEXT, &key) {
-        Ok(context) => Ok(Some(context.at("spec.managed"))),
+    let read_context = |key: Key| match snapshot.get(kinds::CONTEXT, &key) {
+        Ok(context) => Ok(Some(context)),
         Err(Gap::NotFound) => Ok(None),
         Err(gap) => Err(gap),
     };
@@ -130,13 +103,13 @@ fn list_managed<'a>(snapshot: &'a Snapshot, namespace: &str) -> Result<Vec<Gatew
             "" => context.clone(),
             name => Key::new(gateway.text("metadata.namespace"), name),
         };
-        if let Some(class) = read_managed(context)?.filter(|class| !class.is_null())
-            && let Some(own) = read_managed(own)?
+        if let Some(class) = read_context(context)?.filter(|class| !class.at("spec.managed").is_null())
+            && let Some(own) = read_context(own)?
+            && let Some(settings) = ManagedSettings::of_contexts(class, own)
         {
             found.push(GatewayContexts {
                 gateway: gateway.key(),
-                class,
-                own,
+                settings,
                 memory_low: find_condition(gateway.items("status.conditions"), MEMORY_LOW),
             });
         }
@@ -167,7 +140,7 @@ fn judge_replicas(operator: &Installation<'_>) -> Link {
 }
 
 fn advise(advice: &Advice, gateways: &[GatewayContexts<'_>]) -> Link {
-    let lacking = gateways.iter().filter(|one| !(advice.is_followed)(one));
+    let lacking = gateways.iter().filter(|one| !(advice.is_followed)(&one.settings));
     let mut names: Vec<String> = lacking.map(|one| one.gateway.to_string()).collect();
     if names.is_empty() {
         return Link::ok(

@@ -341,7 +341,7 @@ async fn check_names_the_setting_that_keeps_a_data_plane_out_of_each_mesh() {
             json!({"metadata": {"labels": {"routewright.dev/data-plane": name}}}),
         );
         assert!(!terminal.run("check --pre").await.out.contains(&finding));
-        // When a mesh takes the Pod, then the way out is named
+        // When a mesh takes the Pod, then the opt-out is named
         server.edit(
             "Pod",
             "tyk",

@@ -18,6 +18,12 @@
 {{- fail (printf "extraArgs: %s would not reach the clean-up Jobs, which would then clean up another installation; use the release name, tyk.controllerName or tyk.clusterId" .) }}
 {{- end }}
 {{- end }}
+{{- if not (regexMatch "^([a-z0-9-]+([.][a-z0-9-]+)*)?$" (.Values.clusterDomain | default "")) }}
+{{- fail "clusterDomain: write a domain in lower case and without a dot at either end, such as cluster.local, or leave it empty" }}
+{{- end }}
+{{- if contains "://" (.Values.global.imageRegistry | default "") }}
+{{- fail "global.imageRegistry: write a host with an optional port and path, and no scheme, such as mirror.example.com/hub" }}
+{{- end }}
 {{- if eq (int .Values.metrics.port) (int .Values.probes.port) }}
 {{- fail "metrics.port and probes.port must differ" }}
 {{- end }}

@@ -350,6 +350,14 @@ fn duplicates_and_contradictions_are_resolved_or_refused_by_name() {
             json!({"proxy": {"credentialsSecret": {"name": "a"}}}),
             "needs proxy.url",
         ),
+        (
+            json!({"clusterDomain": ".Cluster.local."}),
+            "clusterDomain: write a domain",
+        ),
+        (
+            json!({"global": {"imageRegistry": "https://mirror.test"}}),
+            "and no scheme",
+        ),
     ] {
         let error = render_values(&values).unwrap_err();
         assert!(error.contains(message), "{values}: {error}");

@@ -120,6 +120,9 @@ enum What {
         /// Also Helm, Contour, Envoy, Garage, Lua, echo servers, the conformance suite and the peers of the benchmarks.
         #[arg(long)]
         all: bool,
+        /// Only these tools.
+        #[arg(value_name = "TOOL", conflicts_with = "all", value_parser = Part::ALL.map(Part::name))]
+        names: Vec<String>,
     },
     /// Start a kind cluster that stays, until `down` or the end of its time.
     Up {
@@ -167,6 +170,19 @@ enum Against {
     StandIn,
     /// The given Tyk Gateway.
     TykGateway,
+}
+
+fn provide_tools(all: bool, names: &[String]) -> Result<()> {
+    let tools = Tools::open()?;
+    let mut parts = Part::ALL.to_vec();
+    parts.retain(|part| all || names.iter().any(|name| name == part.name()));
+    if parts.is_empty() {
+        parts.extend(Engine::choose()?.parts());
+    }
+    for part in parts {
+        say(format!("{}: {}", part.name(), tools.part(part)?.display()));
+    }
+    Ok(())
 }
 
 fn main() -> ExitCode {
@@ -260,17 +276,7 @@ fn run(cli: Cli) -> Result<ExitCode> {
                 only.as_deref(),
             )?)));
         }
-        What::Tools { all } => {
-            let tools = Tools::open()?;
-            let parts: &[Part] = if all {
-                &Part::ALL
-            } else {
-                Engine::choose()?.parts()
-            };
-            for part in parts {
-                say(format!("{}: {}", part.name(), tools.part(*part)?.display()));
-            }
-        }
+        What::Tools { all, names } => provide_tools(all, &names)?,
         What::Up {
             hours,
             furnished,

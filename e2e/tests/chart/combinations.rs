@@ -213,7 +213,9 @@ async fn live(
             "spec": {"from": [{"kind": "GarageBucket", "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": away.name()}}}]},
         }))
         .await?;
-    at_home.apply(build_web_service(home.name(), "garage")).await?;
+    for stage in [&at_home, &abroad] {
+        stage.apply(build_web_service(stage.ns(), "garage")).await?;
+    }
     for (kind, name) in [(Kind::Ingress, "by-ingress"), (Kind::Route, "by-route")] {
         // A name of its own: all releases share one Garage.
         let name = format!("{name}-{}-{}", release.name, home.name());

@@ -216,7 +216,7 @@ probes:
   # Port of /livez and /readyz.
   port: 8081
   # Timing of the liveness probe: the numeric fields of a Probe.
-  liveness: {periodSeconds: 10}
+  liveness: {periodSeconds: 10, timeoutSeconds: 10}
   # Timing of the readiness probe.
   readiness: {periodSeconds: 3}
   # Timing of a startup probe; no startup probe when empty.

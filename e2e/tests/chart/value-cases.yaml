@@ -45,7 +45,7 @@
     metrics.service.annotations: {set: {of: service}, at: [Service/metadata/annotations]}
     metrics.scrapeAnnotations: {set: true, at: [operator/metadata/annotations], has: {prometheus.io/scrape: "true", prometheus.io/port: "8080"}}
     probes.port: {set: 9001, at: [operator/spec/containers/0/ports], has: [{name: probes, containerPort: 9001}]}
-    probes.liveness: {set: {failureThreshold: 9}, at: [operator/spec/containers/0/livenessProbe], has: {failureThreshold: 9, periodSeconds: 10}}
+    probes.liveness: {set: {failureThreshold: 9}, at: [operator/spec/containers/0/livenessProbe], has: {failureThreshold: 9, periodSeconds: 10, timeoutSeconds: 10}}
     probes.readiness: {set: {periodSeconds: 7}, at: [operator/spec/containers/0/readinessProbe], has: {periodSeconds: 7, httpGet: {path: /readyz}}}
     probes.startup: {set: {failureThreshold: 30}, at: [operator/spec/containers/0/startupProbe], has: {failureThreshold: 30, httpGet: {path: /livez}}}
     serviceMonitor.interval: {set: 1m, at: [ServiceMonitor/spec/endpoints/0/interval]}

@@ -249,6 +249,19 @@ The release that is there may patch a resource (`.resource`): what only one of i
 {{- end }}
 {{- end }}
 
+{{/*
+A rollback can delete the managed class, which then stays while it has Gateways. Helm would time out waiting for it, so
+the release leaves it out, unless the values would change which controller or namespaces it has.
+*/}}
+{{- define "routewright.classIsTerminating" -}}
+{{- if and .Release.IsUpgrade (.Capabilities.APIVersions.Has "gateway.networking.k8s.io/v1/GatewayClass") }}
+{{- $class := lookup "gateway.networking.k8s.io/v1" "GatewayClass" "" .Values.tyk.managed.className | default dict }}
+{{- $live := list (dig "spec" "controllerName" "" $class) (dig "metadata" "annotations" "routewright.dev/gateway-namespaces" "" $class) }}
+{{- $wanted := list .Values.tyk.controllerName (join "," .Values.tyk.managed.gatewayNamespaces) }}
+{{- if and (dig "metadata" "deletionTimestamp" "" $class) (deepEqual $live $wanted) }}true{{ end }}
+{{- end }}
+{{- end }}
+
 {{/* Helm renders for a cluster that it talks to: only then a list is an object, even an empty one. */}}
 {{- define "routewright.live" -}}
 {{- if lookup "batch/v1" "Job" (include "routewright.namespace" .) "" }}true{{ end }}

@@ -43,6 +43,7 @@ top of each document, and so still deletes the item of a List.
 {{- $_ := set $metadata "annotations" . }}
 {{- end }}
 {{ toYaml $context }}
+{{- if not (include "routewright.classIsTerminating" .) }}
 ---
 apiVersion: gateway.networking.k8s.io/v1
 kind: GatewayClass
@@ -63,6 +64,7 @@ spec:
     kind: OperatorContext
     name: {{ $name }}
     namespace: {{ $namespace | quote }}
+{{- end }}
 {{- else if and (hasKey $live "routewright.dev/kept-for-rollback") (deepEqual $owner (pick $live "meta.helm.sh/release-name" "meta.helm.sh/release-namespace")) }}
 {{- /* `keep` also protects the context from the upgrade that drops the class. A hook of the same name deletes it. */}}
 {{- $_ := set $metadata "annotations" (dict "helm.sh/hook" "post-upgrade" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded") }}

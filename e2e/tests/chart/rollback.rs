@@ -129,3 +129,34 @@ async fn the_context_outlasts_a_rollback_and_goes_with_its_class() {
     )
     .await;
 }
+
+#[tokio::test]
+#[ignore = "needs a cluster"]
+async fn an_upgrade_leaves_out_a_class_that_a_rollback_has_deleted() {
+    scenario("an_upgrade_leaves_out_a_class_that_a_rollback_has_deleted", async |s| {
+        const HOLD: &str = r#"patch gatewayclass tyk-managed --type=merge -p {"metadata":{"finalizers":["example.org/gateways"]}}"#;
+        const READ: &str = "get gatewayclass tyk-managed -o jsonpath={.metadata.deletionTimestamp}";
+        let _turn = TURN.lock().await;
+        s.cluster.require_disposable()?;
+        s.cluster.gateway_crds("standard").await?;
+        let helm = Helm { scenario: &s, program: s.cluster.tools().program(Part::Helm, "helm")? };
+        // Given a class with Gateways, and a rollback to a revision without it
+        helm.run(&format!("install routewright {} {INSTALL},tyk.managed.className=", chart().display()))?;
+        helm.upgrade("tyk.managed.className=tyk-managed")?;
+        helm.kubectl(HOLD)?;
+        helm.run("rollback routewright 1")?;
+        // When the release goes forward, then Helm has no class to wait for
+        helm.upgrade("tyk.managed.className=tyk-managed")?;
+        assert_ne!(helm.kubectl(READ)?, "");
+        assert!(!helm.run("get manifest routewright")?.contains("\nkind: GatewayClass"));
+        // And a limit to namespaces still reaches the class
+        helm.upgrade("tyk.managed.gatewayNamespaces={edge}")?;
+        assert!(helm.kubectl("get gatewayclass tyk-managed -o yaml")?.contains("gateway-namespaces: edge"));
+        // When the class has gone with its last Gateway, then an upgrade creates it again
+        helm.kubectl(&HOLD.replace(r#""example.org/gateways""#, ""))?;
+        helm.upgrade("logLevel=info")?;
+        assert_eq!(helm.kubectl(READ)?, "");
+        helm.run("uninstall routewright --no-hooks").map(drop)
+    })
+    .await;
+}

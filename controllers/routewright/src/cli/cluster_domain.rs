@@ -25,11 +25,12 @@ pub(super) fn describe_contradiction(given: &str, found: &str) -> Option<String>
     (given != found).then(|| {
         format!(
             "--cluster-domain is {given}, but the operator's Pod is in the domain {found}; unless DNS serves both, routes \
-             answer 500 and Garage is not found"
+             answer 500, and a Garage without connectTo is not found"
         )
     })
 }
 
+pub(super) const DIFFERS: &str = "ClusterDomainDiffers";
 pub(super) const REMEDY: &str =
     "Leave out --cluster-domain, or upgrade the Helm release with --set clusterDomain=\"\".";
 

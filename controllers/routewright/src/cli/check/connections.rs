@@ -74,6 +74,12 @@ pub(super) fn check_tyk(snapshot: &Snapshot, allows_probes: bool) -> Vec<Link> {
         .iter()
         .filter_map(|class| Some((class, find_class_context(class)?)))
     {
+        if !class.at("metadata.deletionTimestamp").is_null() {
+            let link = Link::warning(class.title(), "Deleting", "the class goes with its last Gateway");
+            links.push(link.with_remedy(
+                "Leave its finalizer while you need the Gateways. Create the class again once it is gone.",
+            ));
+        }
         let conditions = class.items("status.conditions");
         if !is_unreported(conditions) {
             let found = explain_conditions(&class.title(), kinds::GATEWAY_CLASS.name, class, conditions);

@@ -254,7 +254,7 @@ impl Checklist {
         .mark();
         let (passed, failed, unknown) = (count(Health::Ok), count(Health::Broken), count(Health::Unknown));
         text + &format!(
-            "\n{mark} {passed} passed, {failed} failed, {}, {unknown} not checked\n",
+            "\nThese checks cover the installation. The command `status` shows broken routes, Gateways and buckets.\n{mark} {passed} passed, {failed} failed, {}, {unknown} not checked\n",
             count_noun(count(Health::Warning), "warning")
         )
     }

@@ -106,7 +106,7 @@ impl Expectation<'_> {
         }
         if let Some(fault) = self.find_fault(subject, served) {
             return fault.with_remedy(format!(
-                "Check that the Secret has a valid certificate for {}. If it has, read the gateway's log.",
+                "Check that the TLS Secret of the Ingress or listener exists, and has a valid certificate for {}. If it has, read the gateway's log.",
                 self.host
             ));
         }

@@ -199,7 +199,9 @@ impl<'a> Chain<'a> {
             format!("the deletion waits for {}", finalizers.join(", ")),
         );
         let remedy = match object.text("kind") {
-            "GatewayClass" => "Delete the Gateways of this class.",
+            "GatewayClass" => {
+                "Delete the Gateways of this class only if their traffic should end. After a mistake or a Helm rollback, leave the class and its finalizer as they are."
+            }
             _ => {
                 "Wait for the controller that owns the finalizer. If Routewright was uninstalled, run `routewright cleanup`."
             }

@@ -298,7 +298,7 @@ impl<'a> Installation<'a> {
         let given = self.setting("CLUSTER_DOMAIN")?;
         let message = cluster_domain::describe_contradiction(given, self.read_cluster_domain(snapshot)?)?;
         Some(
-            Link::warning("Cluster domain", "ClusterDomainDiffers", message)
+            Link::warning("Cluster domain", cluster_domain::DIFFERS, message)
                 .with_remedy(cluster_domain::REMEDY),
         )
     }
@@ -504,7 +504,7 @@ fn judge_needed(snapshot: &Snapshot, needed: Needed<'_>, depth: Depth) -> Vec<Li
     found.retain(|one| variables.iter().any(|variable| one.is_enabled(variable)));
     if found.is_empty() {
         let other = match needed {
-            Needed::Tyk(_) => "",
+            Needed::Tyk(_) => " If Routewright runs your Tyk, set tyk.managed.enabled=true instead.",
             Needed::Keys(_) => " If another operator manages your keys, check that operator instead.",
             Needed::Buckets(_) | Needed::Clusters(_) => {
                 " If another operator manages your buckets, check that operator instead."

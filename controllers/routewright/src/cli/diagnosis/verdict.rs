@@ -1,6 +1,9 @@
 //! Starts the walk for a kind, and chooses the one next step from its links.
 
-use routewright_tyk::{access::session::MAX_POLICIES, objects::Key};
+use routewright_tyk::{
+    access::{demands::BYPASSED, key_sets::KEYS_AVAILABLE, session::MAX_POLICIES},
+    objects::Key,
+};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -17,7 +20,10 @@ use super::{
     url::{NoDestination, find_destination},
     visit::{Content, add_visits},
 };
-use crate::cli::snapshot::{Fields, Gap, Snapshot, kinds};
+use crate::cli::{
+    cluster_domain,
+    snapshot::{Fields, Gap, Snapshot, kinds},
+};
 
 /// Bounds the requests for one SecurityPolicy.
 const MAX_POLICY_ROUTES: usize = 8;
@@ -243,6 +249,12 @@ fn walk_plain(chain: &mut Chain<'_>, object: &Value) {
     }
 }
 
+/// Whether a warning usually means wrong answers, which a request without a credential does not show.
+fn is_likely_cause(link: &Link) -> bool {
+    let lacks_keys = link.condition.strip_suffix("=False") == Some(KEYS_AVAILABLE);
+    !link.is_event && (lacks_keys || [BYPASSED, cluster_domain::DIFFERS].contains(&link.reason.as_str()))
+}
+
 /// Chooses the first broken link that is no symptom. Among symptoms alone, the last one is the closest to the cause.
 /// Among warnings, the present comes before an event.
 fn choose_cause(links: &[Link]) -> Option<&Link> {
@@ -261,6 +273,7 @@ fn choose_cause(links: &[Link]) -> Option<&Link> {
             deleting.or(Some(outdated))
         })
         .or_else(|| with(Health::Broken).next_back())
+        .or_else(|| with(Health::Warning).find(|link| is_likely_cause(link)))
         .or_else(|| {
             let failed = links.iter().filter(|link| link.is_failed_request);
             failed.min_by_key(|link| link.is_beyond_this_machine)
@@ -302,6 +315,7 @@ impl Diagnosis {
         };
         text += &match cause.state {
             Health::Broken => format!("Cause: {}\n", cause.headline()),
+            _ if is_likely_cause(cause) => format!("Likely cause: {}\n", cause.headline()),
             _ if cause.is_beyond_this_machine => format!(
                 "No link that was checked is broken. Not checked from this machine: {}.\n",
                 cause.subject
@@ -318,6 +332,37 @@ impl Diagnosis {
             Some(command) if command.contains('\n') => text + &format!("\n{command}\n"),
             Some(command) => text + &format!("  {command}\n"),
             None => text,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_warning_of_wrong_answers_comes_before_an_untrusted_certificate() {
+        let untrusted = Link::warning("TLS", "Untrusted", "")
+            .with_remedy("Trust it.")
+            .into_impossible_request();
+        for (reason, condition, is_likely) in [
+            ("Unreachable", "KeysAvailable=False", true),
+            ("Bypassed", "", true),
+            ("ClusterDomainDiffers", "", true),
+            ("ScaledToZero", "", false),
+        ] {
+            let mut warning = Link::warning("Subject", reason, "").with_remedy("Repair it.");
+            warning.condition = condition.to_owned();
+            let links = vec![untrusted.clone(), warning];
+            let text = Diagnosis {
+                object: String::new(),
+                state: Health::Warning,
+                cause: choose_cause(&links).cloned(),
+                links,
+            }
+            .render();
+            assert_eq!(text.contains("Likely cause: Subject"), is_likely, "{text}");
+            assert_eq!(text.ends_with("Next step: Repair it.\n"), is_likely, "{text}");
         }
     }
 }

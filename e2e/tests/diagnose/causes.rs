@@ -466,9 +466,13 @@ impl Site<'_> {
                 Step::Apply(self.website("ingress")),
             ),
             wrong_field(
-                self.website("backend"),
-                "/spec/websiteExposure",
-                json!({"gateway": {"parentRefs": [{"name": "public"}]}}),
+                with(
+                    &self.website("backend"),
+                    "/spec/websiteExposure/private",
+                    json!(false),
+                ),
+                "/spec/websiteExposure/private",
+                json!(true),
                 "ReconcileFailed",
                 "field of spec.websiteExposure",
             ),

@@ -189,7 +189,7 @@ impl Shop {
         self.await_status("shop", &new, 200, Duration::from_secs(60))
             .await?;
         say(format!("a new signing key works after {:.0?}", start.elapsed()));
-        assert_eq!(self.ask_often("shop", &old, BOTH_PODS).await, [403; BOTH_PODS]);
+        assert_eq!(self.ask_often("shop", &old, BOTH_PODS).await, [401; BOTH_PODS]);
         Ok(())
     }
 

@@ -114,7 +114,7 @@ async fn measure(cluster: &'static Cluster, size: usize) -> Result<Figures> {
     log.forget();
     let started = Instant::now();
     operator.restart()?;
-    wait::eventually("the controller running", LIMIT, || async {
+    wait::promptly("the controller running", LIMIT, || async {
         let text = operator
             .probe("/readyz?verbose")
             .await
@@ -315,7 +315,7 @@ async fn raw_writes(
     let (children, owners) = (ingresses(&client, ns), buckets(&client, ns));
     let params = PatchParams::apply("raw").force();
     // The binding is seen a moment after it was made.
-    wait::eventually("rights of the raw writer", LIMIT, || async {
+    wait::promptly("rights of the raw writer", LIMIT, || async {
         let dry = PatchParams {
             dry_run: true,
             ..params.clone()

@@ -130,16 +130,12 @@ impl KeyTrial {
             let is_due = |key: &DynamicObject| key.data.pointer("/status/sweepAfter").is_some();
             Ok::<_, Error>(before == count_reads()? && !keys.iter().any(is_due))
         };
-        self.measure(crate::base::wait::eventually(
-            "the keys at rest",
-            LIMIT,
-            || async {
-                let is_over = is_over().await.map_err(|e| e.to_string())?;
-                is_over
-                    .then_some(())
-                    .ok_or_else(|| "the operator still reads keys".to_owned())
-            },
-        ))
+        self.measure(crate::base::wait::promptly("the keys at rest", LIMIT, || async {
+            let is_over = is_over().await.map_err(|e| e.to_string())?;
+            is_over
+                .then_some(())
+                .ok_or_else(|| "the operator still reads keys".to_owned())
+        }))
         .await
     }
 

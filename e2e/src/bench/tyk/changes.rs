@@ -84,7 +84,7 @@ async fn time_new_route(site: &Installation, n: usize) -> Result<(f64, f64)> {
 
 async fn await_accepted(site: &Installation, n: usize) -> Result<()> {
     let api = routes(&site.client, &site.ns);
-    wait::eventually("the route accepted", LIMIT, || async {
+    wait::promptly("the route accepted", LIMIT, || async {
         let route = api.get(&name(n)).await.map_err(|e| e.to_string())?;
         let accepted = route
             .data

@@ -67,7 +67,7 @@ async fn start_fleet(
 
 async fn await_rollout(cluster: &'static Cluster, site: &Installation, replicas: usize) -> Result<()> {
     cluster.rollout(&site.ns, &format!("deploy/{NAME}")).await?;
-    wait::eventually("only ready Pods", LIMIT, || async {
+    wait::promptly("only ready Pods", LIMIT, || async {
         let pods = list_pods(cluster, &site.tyk).await.map_err(|e| e.to_string())?;
         let is_settled = pods.len() == replicas && pods.values().all(|(_, is_ready)| *is_ready);
         is_settled.then_some(()).ok_or(format!("{pods:?}"))
@@ -155,7 +155,7 @@ async fn drop_second_pod(cluster: &'static Cluster, site: &Installation) -> Resu
 async fn add_pod(cluster: &'static Cluster, site: &Installation) -> Result<(IpAddr, Instant)> {
     let old: BTreeSet<String> = list_pods(cluster, &site.tyk).await?.into_keys().collect();
     scale(cluster, site, 2)?;
-    let pod = wait::eventually("a second Pod", LIMIT, || async {
+    let pod = wait::promptly("a second Pod", LIMIT, || async {
         let pods = list_pods(cluster, &site.tyk).await.map_err(|e| e.to_string())?;
         let new = pods.into_iter().find(|(name, _)| !old.contains(name));
         new.map(|(_, (address, _))| address).ok_or("none".to_owned())

@@ -90,7 +90,7 @@ impl Installation {
 
 pub(super) async fn running(operator: &Operator) -> Result<()> {
     operator.ready().await?;
-    wait::eventually("the controllers running", LIMIT, || async {
+    wait::promptly("the controllers running", LIMIT, || async {
         let text = operator
             .probe("/readyz?verbose")
             .await

@@ -85,7 +85,7 @@ pub(super) async fn front(
     });
     cluster.apply(&gateway.to_string())?;
     let gateways = api(client, ns, "Gateway", "gateways");
-    wait::eventually("the Gateway programmed", LIMIT, || async {
+    wait::promptly("the Gateway programmed", LIMIT, || async {
         let gateway = gateways.get(GATEWAY).await.map_err(|e| e.to_string())?;
         let conditions = gateway
             .data
@@ -160,7 +160,7 @@ pub(super) async fn remove(client: &kube::Client, ns: &str) -> Result<Deletion> 
     .await?;
     let last = Instant::now();
     let gone = async {
-        wait::eventually("every route gone", LIMIT, || async {
+        wait::promptly("every route gone", LIMIT, || async {
             let left = api.list_metadata(&ListParams::default().limit(1)).await;
             match left.map_err(|e| e.to_string())?.items.is_empty() {
                 true => Ok(()),

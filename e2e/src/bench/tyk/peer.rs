@@ -74,7 +74,7 @@ async fn restart(cluster: &'static Cluster) -> Result<()> {
     let kubectl = |words: &[&str]| cluster.kubectl(["-n", PEER_NAMESPACE].iter().chain(words));
     kubectl(&["delete", "pods", "-l", PEER_PODS])?;
     cluster.rollout(PEER_NAMESPACE, "deploy/envoy-gateway").await?;
-    wait::eventually("the new Pod of Envoy Gateway leading", LIMIT, || async {
+    wait::promptly("the new Pod of Envoy Gateway leading", LIMIT, || async {
         let get = |words: &[&str]| kubectl(words).map_err(|e| e.to_string());
         let pod = get(&[
             "get",

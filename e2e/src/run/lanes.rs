@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use super::counts::{Count, run_tests};
 use crate::backend::external;
 use crate::base::env::read_variable;
-use crate::base::sh::say;
+use crate::base::sh::{self, say};
 
 /// One process of a test program.
 pub(super) struct Job {
@@ -134,14 +134,28 @@ fn merge<T>(parts: Vec<Vec<T>>) -> Vec<(usize, T)> {
     ranked.into_iter().map(|(_, part, job)| (part, job)).collect()
 }
 
+/// Sets a variable unless the row or the caller has set it.
+fn set_default(command: &mut Command, name: &str, value: &str) {
+    if read_variable(name).is_none() && command.get_envs().all(|(own, _)| own != name) {
+        command.env(name, value);
+    }
+}
+
+/// Gives this thread and its children Linux's batch policy, if `chrt` is there. A cluster has hundreds of threads that wake
+/// briefly, and under the default policy each of them interrupts the one that works.
+fn schedule_as_batch() {
+    let thread = rustix::thread::gettid().as_raw_nonzero().to_string();
+    let _ = sh::output(sh::command("chrt", ["--batch", "--pid", "0", &thread]));
+}
+
 /// With `is_prefixed`, each line of output begins with the job's name.
 fn run_job(mut job: Job, is_prefixed: bool) -> Total {
-    const THREADS: &str = "RUST_TEST_THREADS";
-    if read_variable(THREADS).is_none()
-        && std::thread::available_parallelism().is_ok_and(|count| count.get() == 2)
-    {
-        job.command.env(THREADS, "3");
+    if std::thread::available_parallelism().is_ok_and(|count| count.get() == 2) {
+        set_default(&mut job.command, "RUST_TEST_THREADS", "3");
     }
+    // With Go's default, Helm spends a quarter of its time in the garbage collector.
+    set_default(&mut job.command, "GOGC", "400");
+    schedule_as_batch();
     if job.is_busy {
         // The three threads would otherwise outweigh a whole node. On Linux, this reaches only this thread and its children.
         let _ = rustix::process::nice(5);
@@ -163,7 +177,17 @@ fn run_job(mut job: Job, is_prefixed: bool) -> Total {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::sh;
+
+    #[test]
+    fn a_default_yields_to_the_row_and_to_the_caller() {
+        let mut command = Command::new("true");
+        command.env("OF_THE_ROW", "row");
+        for name in ["OF_THE_ROW", "PATH", "UNSET_SO_FAR"] {
+            set_default(&mut command, name, "default");
+        }
+        let values: Vec<_> = command.get_envs().filter_map(|(_, value)| value).collect();
+        assert_eq!(values, ["row", "default"]);
+    }
 
     #[test]
     fn one_busy_job_runs_beside_clusters_and_two_run_alone() {

@@ -77,6 +77,8 @@ const fn scenarios(prefixes: &'static str) -> Row {
 const WITHOUT_PODS: &str =
     "contract::foreign contract::hostile contract::requests contract::rights contract::conditions";
 const PREBUILT_GARAGE: &[(&str, &str)] = &[("E2E_GARAGE", "2.2")];
+/// For scenarios that each start more Pods than two processors can start side by side.
+const IN_TURN: &[(&str, &str)] = &[("RUST_TEST_THREADS", "1")];
 
 /// From cheap to dear.
 #[rustfmt::skip]
@@ -152,7 +154,7 @@ pub(super) static PARTS: [SuitePart; 18] = [
         scenarios("samples::every_sample"),
     ]) },
     SuitePart { name: "gateways", about: "routes, replicas and the conformance suite on the stand-in for Tyk", members: Members::Rows(&[
-        scenarios("tyk_fleet::"),
+        scenarios("tyk_fleet::").with(IN_TURN),
         scenarios("conformance_extensions::"),
         scenarios("tyk::"),
         scenarios("conformance::"),

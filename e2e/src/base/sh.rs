@@ -134,7 +134,7 @@ pub fn is_executable(path: &Path) -> bool {
         .is_ok_and(|m| m.is_file() && m.permissions().mode() & 0o111 != 0)
 }
 
-/// Waits for `probe` to return a value; asks every `every`, gives up after `limit`. The probe's error text is
+/// Waits for `probe` to return a value; asks at most every `every`, gives up after `limit`. The probe's error text is
 /// what the time-out reports as last seen.
 ///
 /// # Errors
@@ -147,6 +147,7 @@ pub fn wait_for<T>(
 ) -> Result<T> {
     let end = Instant::now() + limit;
     loop {
+        let asked = Instant::now();
         match probe() {
             Ok(value) => return Ok(value),
             Err(last) if Instant::now() >= end => {
@@ -156,7 +157,8 @@ pub fn wait_for<T>(
                     last,
                 });
             }
-            Err(_) => std::thread::sleep(every),
+            // A probe that starts a program would otherwise take a busy machine from what it waits for.
+            Err(_) => std::thread::sleep((2 * asked.elapsed()).min(Duration::from_secs(2)).max(every)),
         }
     }
 }

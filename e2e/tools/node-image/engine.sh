@@ -6,6 +6,9 @@ trap 'echo "the engine failed at line $LINENO"' ERR
 
 is_cgroup_v2() { [ -e /sys/fs/cgroup/cgroup.controllers ]; }
 
+# has_autogroup CGROUP: whether the scheduler takes each session in that group for one process.
+has_autogroup() { [ "$1" = / ] && grep -qs 1 /proc/sys/kernel/sched_autogroup_enabled; }
+
 join_cgroups() {
     local controllers path group file
     while IFS=: read -r _ controllers path; do
@@ -23,8 +26,8 @@ join_cgroups() {
         if [ "$controllers" = cpuset ]; then
             for file in cpuset.cpus cpuset.mems; do cat "$group/../$file" >"$group/$file"; done
         fi
-        # The whole cluster weighs as much as three processes.
-        [ ! -e "$group/cpu.shares" ] || echo 3072 >"$group/cpu.shares"
+        # The whole cluster weighs as much as three processes, unless all other tests together weigh as much as one.
+        if [ -e "$group/cpu.shares" ] && ! has_autogroup "$path"; then echo 3072 >"$group/cpu.shares"; fi
         echo 0 >"$group/cgroup.procs"
     done <<<"$(</proc/self/cgroup)"
 }

@@ -29,6 +29,8 @@ pub(super) struct Total {
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Lanes {
     all: usize,
+    /// The jobs that mostly wait. The cluster of each still takes most of a processor.
+    waiting: usize,
     /// The busy jobs while no other job runs.
     busy_alone: usize,
     /// The busy jobs beside a cluster, whose deadlines need a free processor.
@@ -38,6 +40,7 @@ pub(super) struct Lanes {
 impl Lanes {
     const FOR_TWO_CORES: Self = Self {
         all: 3,
+        waiting: 2,
         busy_alone: 2,
         busy_beside: 1,
     };
@@ -49,6 +52,7 @@ impl Lanes {
             None => Self::FOR_TWO_CORES,
             Some(lanes) => Self {
                 all: lanes.max(1),
+                waiting: lanes.max(1),
                 busy_alone: lanes.max(1),
                 busy_beside: (lanes / 3).max(1),
             },
@@ -71,6 +75,7 @@ impl Lanes {
         } else {
             self.busy_beside
         };
+        let first_waiting = first_waiting.filter(|_| running.len() - busy < self.waiting);
         // A busy job goes first, so that the processors have work while the clusters wait.
         first_busy.filter(|_| busy < limit).or(first_waiting)
     }
@@ -190,14 +195,15 @@ mod tests {
     }
 
     #[test]
-    fn one_busy_job_runs_beside_clusters_and_two_run_alone() {
+    fn one_busy_job_runs_beside_two_clusters_and_two_run_alone() {
         let read = |jobs: &str| jobs.chars().map(|job| job == 'b').collect::<Vec<_>>();
         for (queue, running, next) in [
             ("wwb", "", Some(2)),
             ("wwb", "ww", Some(2)),
             ("bww", "b", Some(1)),
             ("bw", "bww", None),
-            ("w", "ww", Some(0)),
+            ("w", "bw", Some(0)),
+            ("w", "ww", None),
             ("b", "bw", None),
             ("b", "b", Some(0)),
             ("b", "bb", None),

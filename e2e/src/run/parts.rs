@@ -77,7 +77,7 @@ const fn scenarios(prefixes: &'static str) -> Row {
 const WITHOUT_PODS: &str =
     "contract::foreign contract::hostile contract::requests contract::rights contract::conditions";
 const PREBUILT_GARAGE: &[(&str, &str)] = &[("E2E_GARAGE", "2.2")];
-/// For scenarios that each start more Pods than two processors can start side by side.
+/// For scenarios that each start several servers, which miss their deadlines side by side on two processors.
 const IN_TURN: &[(&str, &str)] = &[("RUST_TEST_THREADS", "1")];
 
 /// From cheap to dear.
@@ -117,7 +117,7 @@ pub(super) static PARTS: [SuitePart; 18] = [
         tests("garage_real", ""),
         scenarios("restore::"),
         scenarios("upgrade::"),
-        scenarios("garage_nodes::"),
+        scenarios("garage_nodes::").with(IN_TURN),
         scenarios("awkward_sites::").with(&[(VERSION_VARIABLE, "1.34")]),
         scenarios("awkward_sites::").with(&[(VERSION_VARIABLE, "1.34"), ("E2E_GARAGE", "2.2")]),
         scenarios("previews::").with(&[(VERSION_VARIABLE, "1.34")]),

@@ -1,5 +1,5 @@
 //! The end of a site, on a real API server and the Garage of `E2E_GARAGE`, with the manifest and the commands of the guide.
-//! `E2E_KUBERNETES=1.34` runs this without Pods.
+//! `E2E_KUBERNETES=1.34` runs this without Pods, and `E2E_PREVIEWS` with another number of previews.
 
 use std::time::{Duration, Instant};
 
@@ -16,9 +16,9 @@ const PREVIEWS: usize = 50;
 const ROOT: &str = ".web.example.test";
 /// Names as they stand in a URL. The last one ends a page, and so becomes the start of the next list.
 #[rustfmt::skip]
-const AWKWARD: [&str; 16] = [
+const AWKWARD: [&str; 17] = [
     "a%20b%2Bc", "%20", "100%25", "%2541", "%3C%26%22%27%3E%5D%5D%3E", "%3F%23", "d/", "/lead", "a//b", ".", "..", "../up",
-    "line%0D%0Abreak%09", "../%00%01/./x", "%EF%BF%BF", "%F0%9F%8C%8D%20%2B%26%3D",
+    "line%0D%0Abreak%09", "../%00%01/./x", "docs/page%20", "%EF%BF%BF", "%F0%9F%8C%8D%20%2B%26%3D",
 ];
 
 struct Platform {
@@ -194,7 +194,8 @@ async fn await_end(stage: &Stage) -> Result<()> {
 async fn delete_previews(s: &Scenario, platform: &Platform) -> Result<()> {
     // Given previews, of which each fifth has a GarageCluster and a token of its own
     let (mut previews, mut ids) = (Vec::new(), Vec::new());
-    for number in 0..PREVIEWS {
+    let count = std::env::var("E2E_PREVIEWS").map_or(PREVIEWS, |text| text.parse().unwrap());
+    for number in 0..count {
         let namespace = s.cluster.namespace("preview").await?;
         let stage = Stage::in_namespace(s, namespace.name()).await?;
         let mut cluster = &platform.home;
@@ -235,7 +236,7 @@ async fn delete_previews(s: &Scenario, platform: &Platform) -> Result<()> {
         assert!(!platform.has_upload(id).await?);
         assert!(platform.garage.bucket_id(stage.ns()).await.is_err());
     }
-    println!("{PREVIEWS} previews ended in {:.0?}", begun.elapsed());
+    println!("{count} previews ended in {:.0?}", begun.elapsed());
     platform.expect_no_bucket_or_key().await
 }
 

@@ -121,6 +121,7 @@ pub(super) static PARTS: [SuitePart; 18] = [
         scenarios("awkward_sites::").with(&[(VERSION_VARIABLE, "1.34")]),
         scenarios("awkward_sites::").with(&[(VERSION_VARIABLE, "1.34"), ("E2E_GARAGE", "2.2")]),
         scenarios("previews::").with(&[(VERSION_VARIABLE, "1.34")]),
+        scenarios("previews::").with(&[(VERSION_VARIABLE, "1.34"), ("E2E_GARAGE", "2.2"), ("E2E_PREVIEWS", "5")]),
         scenarios("buckets:: cluster::garage"),
         scenarios("garage_operator::"),
     ]) },

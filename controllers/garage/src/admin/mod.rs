@@ -8,6 +8,7 @@ mod documents;
 mod endpoint;
 mod error;
 mod keys;
+mod object_url;
 mod objects;
 mod rules;
 mod token;

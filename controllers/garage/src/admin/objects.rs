@@ -1,30 +1,21 @@
 //! The requests that empty a bucket, and their transport to the S3 API. No error quotes a URL or the name of an object: the
 //! URLs are signed.
 
-use std::{iter::empty, time::Duration};
-
 use jiff::Timestamp;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use reconcile_kit::http::{BodyError, LimitedBody, describe_error};
 use reqwest::{RequestBuilder, StatusCode};
 use rusty_s3::{
-    Method, S3Action as _, UrlStyle,
+    S3Action as _, UrlStyle,
     actions::{DeleteObjectsResponse, ListObjectsV2, ObjectIdentifier},
-    signing::sign,
 };
 
-use super::{AdminError, AdminErrorClass, AdminHttp, BucketId, Call, Credentials, Endpoint};
+use super::{
+    AdminError, AdminErrorClass, AdminHttp, BucketId, Call, Credentials, Endpoint,
+    object_url::{VALIDITY, sign_deletion, sign_plain_slashes},
+};
 
 /// The most names in one answer. Garage deletes them in turn, within the time of one call.
 pub(crate) const PAGE: usize = 250;
-/// The life of a signature. It covers clocks that differ.
-const VALIDITY: Duration = Duration::from_secs(15 * 60);
-/// With encoded slashes, no client or proxy resolves the `..` in a name.
-const ENCODED: &AsciiSet = &NON_ALPHANUMERIC
-    .remove(b'-')
-    .remove(b'.')
-    .remove(b'_')
-    .remove(b'~');
 /// The error codes that are quoted. A tenant chooses the endpoint, and must not read another server's answers.
 const CODES: [&str; 4] = [
     "AccessDenied",
@@ -143,20 +134,13 @@ impl<'a> S3Call<'a> {
     }
 
     async fn delete_by_url(&self, name: &str) -> Result<(), AdminError> {
-        let mut url = self.bucket.base_url().clone();
-        url.set_path(&format!("{}{}", url.path(), utf8_percent_encode(name, ENCODED)));
-        let url = sign(
-            &Timestamp::now(),
-            Method::Delete,
-            url,
-            self.key.key(),
-            self.key.secret(),
-            None,
-            self.bucket.region(),
-            VALIDITY.as_secs(),
-            empty(),
-            empty(),
-        );
+        let url = sign_deletion(&self.bucket, &self.key, name, Timestamp::now());
+        if let Some(plain) = sign_plain_slashes(&url, &self.key) {
+            match self.send(self.http.client.delete(plain)).await {
+                Err(error) if error.class() == AdminErrorClass::Unauthorized => {}
+                answer => return answer.map(drop),
+            }
+        }
         self.send(self.http.client.delete(url)).await.map(drop)
     }
 

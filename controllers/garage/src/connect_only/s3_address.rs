@@ -14,6 +14,7 @@ use crate::{
 const DEFAULT_S3_PORT: u16 = 3900;
 
 /// The S3 API as a client's configuration names it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct S3Address {
     pub endpoint: String,
     pub region: String,

@@ -30,13 +30,10 @@ pub(super) fn keep_served_ingress(
         ..
     }) = &plan.verdict
         && let Via::Ingress(settings) = &resolved.via
-        && (dead_end.is_some()
-            || matches!(
-                ClassState::of(None, settings.class.as_deref(), classes),
-                ClassState::Missing(_)
-            ))
+        && let class = ClassState::of(None, settings.class.as_deref(), classes)
+        && (dead_end.is_some() || matches!(class, ClassState::Missing(_)))
         && let Some(live) = find_bridge(KIND, bucket, facts)
-        && let Some(blocked) = blame_class(bucket, &live, settings.class.as_deref(), classes)
+        && let Some(blocked) = blame_class(bucket, &live, class, classes)
             .or_else(|| blame_backend(bucket, &live, dead_end.as_deref()?, facts))
     {
         return plan_blocked(bucket, ChildRef::new(KIND, bucket), blocked, facts);
@@ -47,10 +44,10 @@ pub(super) fn keep_served_ingress(
 fn blame_class(
     bucket: &Bucket,
     live: &Child,
-    wanted: Option<&str>,
+    class: ClassState,
     classes: &IngressClasses,
 ) -> Option<Blocked> {
-    let ClassState::Missing(wanted) = ClassState::of(None, wanted, classes) else {
+    let ClassState::Missing(wanted) = class else {
         return None;
     };
     let proven = bucket.additions().proven_class.as_ref();

@@ -140,7 +140,7 @@ impl Controller for KeyController {
                     KeyPlan::Work(work) => {
                         let report =
                             report_flaw(report, "WebsiteUrlMissing", work.website_problem.as_deref());
-                        let dead_endpoint = find_dead_endpoint(key, &work.s3.endpoint, &self.caches);
+                        let dead_endpoint = find_dead_endpoint(key, &work.s3.address.endpoint, &self.caches);
                         report_flaw(report, "S3EndpointMissing", dead_endpoint.as_deref())
                     }
                     _ => report,

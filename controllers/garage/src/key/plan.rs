@@ -189,7 +189,7 @@ fn plan_with_cluster(
         Err(broken) => return block(KeyReason::ClusterNotReady, &broken.message),
     };
     match locate_s3(cluster, &target.cluster, cluster_domain) {
-        Some(found) => (work.s3.endpoint, work.s3.region) = (found.endpoint, found.region),
+        Some(found) => work.s3.address = found,
         None if wanted.goal == Goal::Serve => {
             let why = "spec.connectTo.s3ApiEndpoint: must be an http or https URL without password and query";
             return block(KeyReason::ClusterNotReady, why);

@@ -10,6 +10,7 @@ use serde_json::json;
 use super::problem::{KeyProblem, KeyReason};
 use crate::{
     admin::{Credentials, KeyId, SecretKey},
+    connect_only::S3Address,
     exposure::names::{is_label_value, is_metadata_key, is_subdomain},
     facts::reference::{name_of, non_empty},
 };
@@ -21,8 +22,7 @@ const SECRET_ENTRY: &str = "secret-access-key";
 /// The values of a Secret apart from the credentials.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct S3Location {
-    pub endpoint: String,
-    pub region: String,
+    pub address: S3Address,
     pub bucket: Option<String>,
     /// The name and value of each entry with a URL of the website.
     pub website: Vec<(String, String)>,
@@ -64,7 +64,7 @@ impl<'a> SecretLayout<'a> {
     /// Lists names and values of the entries. The names do not depend on the arguments.
     fn list_entries(&self, (id, secret): (&str, &str), s3: &S3Location) -> Vec<(&str, String)> {
         let template = &self.template;
-        let (scheme, rest) = s3.endpoint.split_once("://").unwrap_or_default();
+        let (scheme, rest) = s3.address.endpoint.split_once("://").unwrap_or_default();
         let host = rest.split('/').next().unwrap_or_default();
         let profile = non_empty(&template.credentials_file_profile).unwrap_or("default");
         let file = format!("[{profile}]\naws_access_key_id = {id}\naws_secret_access_key = {secret}\n");
@@ -73,14 +73,19 @@ impl<'a> SecretLayout<'a> {
         let entries = [
             (true, &template.access_key_id_key, ID_ENTRY, id),
             (true, &template.secret_access_key_key, SECRET_ENTRY, secret),
-            (has_endpoint, &template.endpoint_key, "endpoint", &s3.endpoint),
+            (
+                has_endpoint,
+                &template.endpoint_key,
+                "endpoint",
+                &s3.address.endpoint,
+            ),
             (has_endpoint, &template.host_key, "host", host),
             (has_endpoint, &template.scheme_key, "scheme", scheme),
             (
                 template.include_region != Some(false),
                 &template.region_key,
                 "region",
-                &s3.region,
+                &s3.address.region,
             ),
             (
                 self.includes_bucket(),

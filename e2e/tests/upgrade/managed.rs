@@ -8,7 +8,7 @@ use routewright_e2e::base::{sh, wait};
 use routewright_e2e::install::tyk_managed::load_images;
 use routewright_e2e::scenario::stage::{SOON, looked_by};
 
-use super::record::{Record, read_announced};
+use super::record::{Record, list_surprises, read_announced};
 use super::restore::restore;
 use super::site::Site;
 use super::state::{self, compare};
@@ -19,7 +19,7 @@ const MAY_CHANGE: [&str; 2] = [
     "changes NetworkPolicy tyk/public-tyk: ",
 ];
 
-pub(super) async fn upgrade_from(site: &Site, name: &str) -> Result<()> {
+pub(super) async fn upgrade_from(site: &Site, name: &str) -> Result<Vec<String>> {
     // Given the objects of an earlier version, and a Valkey from its Deployment
     let cluster = site.cluster;
     let record = Record::read(name);
@@ -65,11 +65,13 @@ pub(super) async fn upgrade_from(site: &Site, name: &str) -> Result<()> {
         recorded.as_str().unwrap().split_once(";#").unwrap().0
     });
     assert_eq!(after, before);
-    let changes = compare(&stored, &upgraded);
+    let mut changes = compare(&stored, &upgraded);
+    state::omit_slow_answers(&mut changes, &upgraded);
     let changes: BTreeSet<_> = changes.into_iter().filter(|line| !is_expected(line)).collect();
-    assert_eq!(changes, read_announced(name));
+    let surprises = list_surprises(&changes, &read_announced(name));
 
     // And the data plane goes with its Gateway
     site.delete_managed().await?;
-    site.clear(&state::read(site, &operator).await?).await
+    site.clear(&state::read(site, &operator).await?).await?;
+    Ok(surprises)
 }

@@ -13,6 +13,7 @@ mod restore;
 mod site;
 mod state;
 
+use routewright_e2e::base::sh::say;
 use routewright_e2e::scenario;
 use routewright_e2e::tools::released::LAST_RELEASE;
 
@@ -39,13 +40,23 @@ async fn the_operator_keeps_what_every_released_version_stored() {
                 .filter(|name| start.split(',').any(|one| name.starts_with(one)))
                 .collect();
             assert!(!names.is_empty(), "REPLAY={start} selects no record");
+            // A run takes minutes, so it shows the surprises of all records.
+            let mut failed = Vec::new();
             for name in names {
-                if name.ends_with("-managed") {
-                    managed::upgrade_from(&site, name).await?;
+                let surprises = if name.ends_with("-managed") {
+                    managed::upgrade_from(&site, name).await?
                 } else {
-                    replay::upgrade_from(&site, name).await?;
+                    replay::upgrade_from(&site, name).await?
+                };
+                if !surprises.is_empty() {
+                    say(format!("the record {name}: {surprises:#?}"));
+                    failed.push(name);
                 }
             }
+            assert!(
+                failed.is_empty(),
+                "these records have the surprises above: {failed:?}"
+            );
             Ok(())
         },
     )

@@ -43,9 +43,10 @@ pub(crate) fn read_announced(name: &str) -> BTreeSet<String> {
     let lines = text
         .lines()
         .filter(|line| !line.is_empty() && !line.starts_with('#'));
-    // That bucket is there for its lifecycle rules. Without them, it only gets its generation.
+    // These buckets are there for their lifecycle and CORS rules. Without them, they only get their generation.
     let is_about_rules = |line: &str| {
         line.contains("uploads") && !line.contains("/status ") && !line.ends_with(".observedGeneration")
+            || line.ends_with("fonts: .status.records")
     };
     let lines = lines.filter(|line| !(is_prebuilt().unwrap() && is_about_rules(line)));
     lines.map(str::to_owned).collect()
@@ -105,4 +106,15 @@ fn format_json(value: &Value, indent: &str) -> String {
         "{open}\n{inner}{}\n{indent}{close}",
         parts.join(&format!(",\n{inner}"))
     )
+}
+
+/// Describes how the effects of an upgrade differ from the announced ones.
+pub(crate) fn list_surprises(effects: &BTreeSet<String>, announced: &BTreeSet<String>) -> Vec<String> {
+    let unannounced = effects
+        .difference(announced)
+        .map(|line| format!("not announced: {line}"));
+    let missing = announced
+        .difference(effects)
+        .map(|line| format!("did not happen: {line}"));
+    unannounced.chain(missing).collect()
 }

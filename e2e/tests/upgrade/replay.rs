@@ -12,7 +12,7 @@ use routewright_e2e::scenario::stage::{SOON, looked_by};
 use serde_json::{Value, json};
 
 use crate::upgrade::access::{check_key_opens, check_key_revoked};
-use crate::upgrade::record::{Record, read_announced};
+use crate::upgrade::record::{Record, list_surprises, read_announced};
 use crate::upgrade::restore::restore;
 use crate::upgrade::site::Site;
 use crate::upgrade::state::{self, OPERATOR_NAMESPACE, State, compare, select, text};
@@ -30,7 +30,8 @@ const CONTROLLERS: [&str; 9] = [
     "tyk-oas-definition",
 ];
 
-pub(crate) async fn upgrade_from(site: &Site, name: &str) -> Result<()> {
+/// Returns the differences from the record and its announcement.
+pub(crate) async fn upgrade_from(site: &Site, name: &str) -> Result<Vec<String>> {
     // Given what an earlier version stored, which today's CRDs return whole
     let record = Record::read(name);
     sh::say(format!("upgrading from the record {name}"));
@@ -44,13 +45,15 @@ pub(crate) async fn upgrade_from(site: &Site, name: &str) -> Result<()> {
         // Tyk Gateway fills in the fields that the recording stand-in left out.
         differences
             .retain(|line| !line.starts_with("changes policy ") && !line.starts_with("changes session "));
+        differences.retain(|line| !line.ends_with(".jtiValidation") && !line.ends_with(".subjectClaims"));
     }
-    assert_eq!(differences, BTreeSet::new(), "{name} is not restored");
+    let mut surprises = Vec::from_iter(differences.iter().map(|line| format!("not restored: {line}")));
 
     // When today's operator has started and looked at everything, then every condition is healthy
     let mut effects = start_operator(site, &mut operator, &before).await?;
     let after = state::read(site, &operator).await?;
     effects.extend(compare(&before, &after));
+    state::omit_slow_answers(&mut effects, &after);
 
     // And whatever is announced, nothing is deleted, and no credential or id that a key can name is added or changed
     let is_about_open_api = |line: &str| {
@@ -84,12 +87,7 @@ pub(crate) async fn upgrade_from(site: &Site, name: &str) -> Result<()> {
         // Tyk Gateway logs no writes. The comparison of its documents remains.
         announced.retain(|line| !line.starts_with("writes Tyk"));
     }
-    let unannounced: Vec<_> = effects.difference(&announced).collect();
-    let missing: Vec<_> = announced.difference(&effects).collect();
-    assert!(
-        unannounced.is_empty() && missing.is_empty(),
-        "{name}.announced lacks {unannounced:#?}\nand lists what did not happen: {missing:#?}"
-    );
+    surprises.extend(list_surprises(&effects, &announced));
 
     // And the old key opens its route, and the old objects can be edited and deleted
     check_key_opens(site, &before).await?;
@@ -98,7 +96,8 @@ pub(crate) async fn upgrade_from(site: &Site, name: &str) -> Result<()> {
     let left = state::read(site, &operator).await?;
     check_remains(&left);
     check_key_revoked(site, &before).await?;
-    site.clear(&left).await
+    site.clear(&left).await?;
+    Ok(surprises)
 }
 
 /// Starts the operator and waits until it has settled. Returns the writes that the three servers logged, as lines `writes SERVER: …`.

@@ -217,7 +217,7 @@ pub(crate) fn compare(old: &State, new: &State) -> BTreeSet<String> {
     {
         match (old.get(name), new.get(name)) {
             (Some(old), Some(new)) => {
-                let fields = find_changes(old, new, "");
+                let fields = find_changes(&sort_targets(old), &sort_targets(new), "");
                 lines.extend(fields.iter().map(|field| format!("changes {name}: {field}")));
             }
             (Some(_), None) => lines.extend([format!("deletes {name}")]),
@@ -225,6 +225,17 @@ pub(crate) fn compare(old: &State, new: &State) -> BTreeSet<String> {
         }
     }
     lines
+}
+
+/// Tyk Gateway sorts the targets of an API, and the stand-in keeps their order.
+fn sort_targets(stored: &Value) -> Value {
+    let mut sorted = stored.clone();
+    if let Some(Value::Array(targets)) =
+        sorted.pointer_mut("/x-tyk-api-gateway/upstream/loadBalancing/targets")
+    {
+        targets.sort_by(|a, b| text(&a["url"]).cmp(text(&b["url"])));
+    }
+    sorted
 }
 
 fn find_changes(old: &Value, new: &Value, path: &str) -> Vec<String> {
@@ -246,5 +257,20 @@ fn find_changes(old: &Value, new: &Value, path: &str) -> Vec<String> {
             .flat_map(|n| find_changes(&a[n], &b[n], &below(&n)))
             .collect(),
         _ => vec![path.to_owned()],
+    }
+}
+
+/// The operator records a slow answer of Tyk for the next leader, with or without an upgrade. Removes only those effects.
+pub(crate) fn omit_slow_answers(effects: &mut BTreeSet<String>, after: &State) {
+    let name = format!("{OPERATOR_NAMESPACE}/routewright-tyk-places");
+    let record = after.get(&format!("ConfigMap {name}"));
+    let data = record.and_then(|record| record["data"].as_object());
+    let Some(data) = data.filter(|data| data.contains_key("lost")) else {
+        return;
+    };
+    effects.remove(&format!("changes ConfigMap {name}: .data.lost"));
+    effects.remove(&format!("writes Kubernetes: patch configmaps {name}"));
+    if data.len() == 1 {
+        effects.remove(&format!("adds ConfigMap {name}"));
     }
 }

@@ -185,10 +185,11 @@ impl<'a> Client<'a> {
     /// Succeeds if the client with the key is served, and so is the visitor of a website.
     pub(super) async fn visit(&self) -> Result<(), String> {
         if self.site.setup == Setup::Anonymous {
-            expect(
-                self.ask_gateway(&self.stranger, "POST", "/login", None).await,
-                ANSWER,
-            )?;
+            let answer = self.ask_gateway(&self.stranger, "POST", "/login", None).await;
+            // Outside its gRPC service, the Pod's application describes the request.
+            if !answer.as_ref().is_ok_and(|text| text.contains(r#""/login""#)) {
+                expect(answer, ANSWER)?;
+            }
         }
         if !self.site.is_website() {
             return self.ask_application(&self.known, Some(self.site.key())).await;

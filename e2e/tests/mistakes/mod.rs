@@ -1,5 +1,5 @@
 //! Every kind of object of a serving installation meets every mistake. Each row of `table` has an installation of its own, and
-//! all rows play at once. `E2E_KUBERNETES=1.34` runs this on the stand-in without Pods, and so without the managed rows.
+//! the rows play side by side. `E2E_KUBERNETES=1.34` runs this on the stand-in without Pods, and so without the managed rows.
 //!
 //!     MISTAKES_ROWS=route,policy cargo e2e test mistakes
 //!     UPDATE_DOCS=1 cargo e2e test mistakes the_manual
@@ -11,7 +11,7 @@ mod play;
 mod table;
 mod venue;
 
-use futures::future::join_all;
+use futures::stream::{self, StreamExt as _};
 use routewright_e2e::base::env::repository;
 use routewright_e2e::base::sh::say;
 use routewright_e2e::install::tyk_local::TykEndpoints;
@@ -21,6 +21,9 @@ use manifests::{Manifests, PLATFORM, Piece, SHARED, Setup};
 use play::Play;
 use table::{Row, list_rows};
 use venue::Venue;
+
+/// With more rows at once, two processors do not start their Pods in time.
+const AT_ONCE_WITH_PODS: usize = 12;
 
 fn describe<'a>(venue: &'a Venue, tyk: &'a TykEndpoints, row: Option<&Row>) -> Manifests<'a> {
     Manifests {
@@ -68,8 +71,14 @@ async fn each_mistake_keeps_serving_or_closes() {
         }
         // When each meets its mistakes, then the clients see what the table says
         let sentinel = describe(&venue, &shared, None);
+        let at_once = if venue.has_pods() {
+            AT_ONCE_WITH_PODS
+        } else {
+            plays.len()
+        };
+        let played = stream::iter(&plays).map(Play::run).buffer_unordered(at_once);
         let wrong = tokio::select! {
-            wrong = join_all(plays.iter().map(Play::run)) => wrong.concat(),
+            wrong = played.concat() => wrong,
             failure = venue.move_sentinel(&sentinel) => return failure,
         };
         assert!(wrong.is_empty(), "{wrong:#?}");

@@ -124,6 +124,7 @@ async fn under_traffic(
         while !is_over.get() || sent.get() < REQUESTS {
             let host = host(sent.replace(sent.get() + 1) % (ROUTES - 1));
             let answer = world.cluster.fetch(&host, world.tyk.address, HTTP, "/").await;
+            let answer = answer.inspect_err(|error| say(format!("no answer for {host}: {error}")));
             failed.extend(Some(answer.map_or(0, |answer| answer.status)).filter(|status| *status != 200));
             // Paces the client: the node needs the processor too.
             tokio::time::sleep(std::time::Duration::from_millis(if is_over.get() {

@@ -38,7 +38,8 @@ pub fn use_marker(
         Which::Double => ("double", &[]),
         Which::Real { .. } => ("gateway", &["plain", "redis"]),
     };
-    let delay = json!({"preStop": {"sleep": {"seconds": 3}}});
+    // As long as a managed Pod waits by default.
+    let delay = json!({"preStop": {"sleep": {"seconds": 10}}});
     let probe = |host| json!({"scheme": "HTTP", "path": "/routewright-ready", "port": POD_PORT, "httpHeaders": [{"name": "Host", "value": host}]});
     let mut containers: Vec<Value> = vec![json!({"name": main, "lifecycle": delay,
         "startupProbe": {"httpGet": probe("routewright_started"), "periodSeconds": 1, "failureThreshold": 86_400},
@@ -51,7 +52,7 @@ pub fn use_marker(
     let patch = json!({"spec": {
         "replicas": replicas,
         "strategy": {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 0, "maxSurge": 2}},
-        "template": {"spec": {"terminationGracePeriodSeconds": 5, "containers": containers}}}});
+        "template": {"spec": {"terminationGracePeriodSeconds": 12, "containers": containers}}}});
     let patch = patch.to_string();
     cluster
         .kubectl(["-n", &tyk.namespace, "patch", "deployment", NAME, "-p", &patch])

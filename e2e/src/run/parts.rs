@@ -154,7 +154,7 @@ pub(super) static PARTS: [SuitePart; 18] = [
         scenarios("garage_chart::the_chart"),
         scenarios("samples::every_sample"),
     ]) },
-    SuitePart { name: "gateways", about: "routes, replicas and the conformance suite on the stand-in for Tyk", members: Members::Rows(&[
+    SuitePart { name: "gateways", about: "routes and replicas of Tyk, and the conformance suite on its stand-in", members: Members::Rows(&[
         scenarios("tyk_fleet::").with(IN_TURN),
         scenarios("conformance_extensions::"),
         scenarios("tyk::"),

@@ -148,16 +148,26 @@ async fn beside(s: &Scenario, kind: Kind) -> Result<()> {
         })
         .await?;
 
-    // When the bucket goes, then it is theirs to let go, and the child goes with its owner
+    // When the bucket is deleted, then the site goes offline at once, and the bucket is theirs to let go
     stage.calm(&operator).await?;
     let mark = stage.mark()?;
     stage.delete("GarageBucket", "site").await?;
+    let removal = format!("delete {} 200", kind.plural());
     stage
-        .costs("a script's bucket goes", &operator, mark, &[])
+        .costs(
+            "a script's bucket goes",
+            &operator,
+            mark,
+            &[
+                (&removal, 1),
+                ("apply garagebuckets/status 200", 1),
+                ("create events 201", 1),
+            ],
+        )
         .await?;
+    stage.gone(kind.name(), "site-website").await?;
     let bucket = stage.there("GarageBucket", "site").await?;
     assert_eq!(bucket["metadata"]["finalizers"], json!([THEIRS]));
     script.merge(json!({"metadata": {"finalizers": null}})).await?;
-    stage.gone("GarageBucket", "site").await?;
-    stage.gone(kind.name(), "site-website").await
+    stage.gone("GarageBucket", "site").await
 }

@@ -68,7 +68,7 @@ pub(super) async fn upgrade_from(site: &Site, name: &str) -> Result<Vec<String>>
     let mut changes = compare(&stored, &upgraded);
     state::omit_slow_answers(&mut changes, &upgraded);
     let changes: BTreeSet<_> = changes.into_iter().filter(|line| !is_expected(line)).collect();
-    let surprises = list_surprises(&changes, &read_announced(name));
+    let surprises = list_surprises(&changes, &read_announced(name, &site.tyk.which));
 
     // And the data plane goes with its Gateway
     site.delete_managed().await?;

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use routewright_e2e::base::env::repository;
 use routewright_e2e::install::garage::is_prebuilt;
+use routewright_e2e::install::tyk::Which;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -37,19 +38,25 @@ pub(crate) fn list_names() -> BTreeSet<String> {
         .collect()
 }
 
-/// Returns the lines of `NAME.announced` without comments. A record without that file announces nothing.
-pub(crate) fn read_announced(name: &str) -> BTreeSet<String> {
+/// Returns the lines of `NAME.announced` that apply to this Tyk and Garage. A record without that file announces nothing.
+pub(crate) fn read_announced(name: &str, tyk: &Which) -> BTreeSet<String> {
     let text = fs::read_to_string(folder().join(format!("{name}.announced"))).unwrap_or_default();
-    let lines = text
-        .lines()
-        .filter(|line| !line.is_empty() && !line.starts_with('#'));
-    // These buckets are there for their lifecycle and CORS rules. Without them, they only get their generation.
-    let is_about_rules = |line: &str| {
-        line.contains("uploads") && !line.contains("/status ") && !line.ends_with(".observedGeneration")
-            || line.ends_with("fonts: .status.records")
-    };
-    let lines = lines.filter(|line| !(is_prebuilt().unwrap() && is_about_rules(line)));
-    lines.map(str::to_owned).collect()
+    text.lines()
+        .filter(|line| !line.is_empty() && !line.starts_with('#'))
+        .filter_map(|line| select_effect(line, *tyk == Which::Double))
+        .map(str::to_owned)
+        .collect()
+}
+
+/// Returns a line without its condition, if that holds.
+fn select_effect(line: &str, is_stand_in: bool) -> Option<&str> {
+    match line.split_once(' ') {
+        Some(("[rules]", effect)) => (!is_prebuilt().unwrap()).then_some(effect),
+        Some(("[gateway]", effect)) => (!is_stand_in).then_some(effect),
+        Some(("[stand-in]", effect)) => is_stand_in.then_some(effect),
+        // Tyk Gateway logs no writes. The comparison of its documents remains.
+        _ => (is_stand_in || !line.starts_with("writes Tyk")).then_some(line),
+    }
 }
 
 impl Record {

@@ -36,7 +36,10 @@ pub(crate) async fn upgrade_from(site: &Site, name: &str) -> Result<Vec<String>>
     let record = Record::read(name);
     sh::say(format!("upgrading from the record {name}"));
     let mut operator = site.install_operator(&record.values).await?;
-    let stored = restore(site, &operator, record.stored).await?;
+    let mut stored = restore(site, &operator, record.stored).await?;
+    if site.tyk.which != Which::Double {
+        stored.values_mut().for_each(state::normalize_api);
+    }
     let before = state::read(site, &operator).await?;
     let mut differences = compare(&stored, &before);
     // Tyk shows a key with the metadata of its policies.
@@ -45,7 +48,6 @@ pub(crate) async fn upgrade_from(site: &Site, name: &str) -> Result<Vec<String>>
         // Tyk Gateway fills in the fields that the recording stand-in left out.
         differences
             .retain(|line| !line.starts_with("changes policy ") && !line.starts_with("changes session "));
-        differences.retain(|line| !line.ends_with(".jtiValidation") && !line.ends_with(".subjectClaims"));
     }
     let mut surprises = Vec::from_iter(differences.iter().map(|line| format!("not restored: {line}")));
 
@@ -82,12 +84,7 @@ pub(crate) async fn upgrade_from(site: &Site, name: &str) -> Result<Vec<String>>
     assert!(forbidden.is_empty(), "the upgrade from {name}: {forbidden:#?}");
 
     // And exactly the announced writes and changes happen
-    let mut announced = read_announced(name);
-    if site.tyk.which != Which::Double {
-        // Tyk Gateway logs no writes. The comparison of its documents remains.
-        announced.retain(|line| !line.starts_with("writes Tyk"));
-    }
-    surprises.extend(list_surprises(&effects, &announced));
+    surprises.extend(list_surprises(&effects, &read_announced(name, &site.tyk.which)));
 
     // And the old key opens its route, and the old objects can be edited and deleted
     check_key_opens(site, &before).await?;

@@ -217,7 +217,7 @@ pub(crate) fn compare(old: &State, new: &State) -> BTreeSet<String> {
     {
         match (old.get(name), new.get(name)) {
             (Some(old), Some(new)) => {
-                let fields = find_changes(&sort_targets(old), &sort_targets(new), "");
+                let fields = find_changes(old, new, "");
                 lines.extend(fields.iter().map(|field| format!("changes {name}: {field}")));
             }
             (Some(_), None) => lines.extend([format!("deletes {name}")]),
@@ -227,15 +227,20 @@ pub(crate) fn compare(old: &State, new: &State) -> BTreeSet<String> {
     lines
 }
 
-/// Tyk Gateway sorts the targets of an API, and the stand-in keeps their order.
-fn sort_targets(stored: &Value) -> Value {
-    let mut sorted = stored.clone();
-    if let Some(Value::Array(targets)) =
-        sorted.pointer_mut("/x-tyk-api-gateway/upstream/loadBalancing/targets")
-    {
+/// Gives an API of the stand-in the form in which Tyk Gateway returns it: with sorted targets, and the defaults of a JWT scheme.
+pub(crate) fn normalize_api(stored: &mut Value) {
+    let Some(api) = stored.get_mut("x-tyk-api-gateway") else {
+        return;
+    };
+    if let Some(Value::Array(targets)) = api.pointer_mut("/upstream/loadBalancing/targets") {
         targets.sort_by(|a, b| text(&a["url"]).cmp(text(&b["url"])));
     }
-    sorted
+    if let Some(Value::Object(scheme)) = api.pointer_mut("/server/authentication/securitySchemes/filter")
+        && let Some(claim) = scheme.get("identityBaseField").cloned()
+    {
+        scheme.entry("subjectClaims").or_insert(json!([claim]));
+        scheme.entry("jtiValidation").or_insert(json!({"enabled": false}));
+    }
 }
 
 fn find_changes(old: &Value, new: &Value, path: &str) -> Vec<String> {

@@ -3,6 +3,7 @@
 
 use std::time::{Duration, Instant};
 
+use routewright_e2e::base::env::read_variable;
 use routewright_e2e::base::s3::{self, Key};
 use routewright_e2e::base::wait;
 use routewright_e2e::install::garage::{ADMIN, Garage, GarageOptions, S3};
@@ -194,7 +195,7 @@ async fn await_end(stage: &Stage) -> Result<()> {
 async fn delete_previews(s: &Scenario, platform: &Platform) -> Result<()> {
     // Given previews, of which each fifth has a GarageCluster and a token of its own
     let (mut previews, mut ids) = (Vec::new(), Vec::new());
-    let count = std::env::var("E2E_PREVIEWS").map_or(PREVIEWS, |text| text.parse().unwrap());
+    let count = read_variable("E2E_PREVIEWS").map_or(PREVIEWS, |text| text.parse().unwrap());
     for number in 0..count {
         let namespace = s.cluster.namespace("preview").await?;
         let stage = Stage::in_namespace(s, namespace.name()).await?;

@@ -185,11 +185,10 @@ impl<'a> Client<'a> {
     /// Succeeds if the client with the key is served, and so is the visitor of a website.
     pub(super) async fn visit(&self) -> Result<(), String> {
         if self.site.setup == Setup::Anonymous {
-            let answer = self.ask_gateway(&self.stranger, "POST", "/login", None).await;
-            // Outside its gRPC service, the Pod's application describes the request.
-            if !answer.as_ref().is_ok_and(|text| text.contains(r#""/login""#)) {
-                expect(answer, ANSWER)?;
-            }
+            let answer = self
+                .ask_gateway(&self.stranger, "POST", "/test.Login/Ping", None)
+                .await;
+            expect(answer, ANSWER)?;
         }
         if !self.site.is_website() {
             return self.ask_application(&self.known, Some(self.site.key())).await;
@@ -208,11 +207,14 @@ impl<'a> Client<'a> {
                 || self.ask_s3(None).await.is_ok();
         }
         let demands_certificate = self.site.setup == Setup::ClientCertificates;
-        (demands_certificate
-            && self
-                .ask_application(&self.stranger, Some(self.site.key()))
-                .await
-                .is_ok())
-            || self.ask_application(&self.known, None).await.is_ok()
+        // A closed listener leaves its Service, and each request then waits for its timeout.
+        let (without_certificate, without_key) = tokio::join!(
+            async {
+                let key = Some(self.site.key());
+                demands_certificate && self.ask_application(&self.stranger, key).await.is_ok()
+            },
+            self.ask_application(&self.known, None),
+        );
+        without_certificate || without_key.is_ok()
     }
 }

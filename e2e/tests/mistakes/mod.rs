@@ -23,7 +23,7 @@ use table::{Row, list_rows};
 use venue::Venue;
 
 /// With more rows at once, two processors do not start their Pods in time.
-const AT_ONCE_WITH_PODS: usize = 12;
+const AT_ONCE_WITH_PODS: usize = 8;
 
 fn describe<'a>(venue: &'a Venue, tyk: &'a TykEndpoints, row: Option<&Row>) -> Manifests<'a> {
     Manifests {

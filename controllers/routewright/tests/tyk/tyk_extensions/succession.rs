@@ -42,6 +42,8 @@ struct Lane {
     has_header: bool,
     /// Each round has a route of a new name. Otherwise two routes pass the rule back and forth.
     renames: bool,
+    /// Its requests pass helper APIs of a Tyk Gateway, whose reload replaces the listen paths an instant before the ids.
+    may_meet_reload: bool,
 }
 
 /// The order of the two edits.
@@ -62,6 +64,7 @@ impl Lane {
             is_protected: false,
             has_header: false,
             renames,
+            may_meet_reload: false,
         }
     }
 
@@ -110,14 +113,14 @@ impl Lane {
     fn ask(&self, pod: SocketAddr, key: &str) -> String {
         let host = format!("{}.test", self.name);
         let headers = [("Host", &*host), ("X-Team", "pay"), ("Authorization", key)];
-        wire::send(
-            pod,
-            "GET",
-            "/pay",
-            &headers[..2 + usize::from(!key.is_empty())],
-            b"",
-        )
-        .name_backend()
+        let headers = &headers[..2 + usize::from(!key.is_empty())];
+        let mut answer = wire::send(pod, "GET", "/pay", headers, b"");
+        if self.may_meet_reload && lacks_next_api(&answer) {
+            // A gap in the documents would last until the next reload.
+            println!("{} met a reload: {}", self.name, answer.status);
+            answer = wire::send(pod, "GET", "/pay", headers, b"");
+        }
+        answer.name_backend()
     }
 
     fn expect(&self, key: &str) -> &'static str {
@@ -127,6 +130,11 @@ impl Lane {
             "green"
         }
     }
+}
+
+/// Whether a selector or a dispatcher did not find the API that it names.
+fn lacks_next_api(answer: &wire::Answer) -> bool {
+    answer.body.contains("detect target") || answer.body.contains("version does not seem to exist")
 }
 
 fn build_rule(path: &str, backend: &str) -> Value {
@@ -322,6 +330,9 @@ fn hand_over_in_every_order(extensions: &'static str) {
     }));
     for given in [None].into_iter().chain(Given::to_start().ok().map(Some)) {
         let rounds = if given.is_some() { 20 } else { 2 * ORDERS.len() };
+        for lane in &mut lanes {
+            lane.may_meet_reload = lane.has_header && given.is_some();
+        }
         println!("{rounds} rounds on {} lanes against {given:?}", lanes.len());
         let pair = &Pair::begin(given.as_ref(), extensions);
         std::thread::scope(|scope| {

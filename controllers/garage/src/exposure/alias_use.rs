@@ -76,14 +76,14 @@ fn find_root_domain(bucket: &GarageBucket, facts: &dyn Facts) -> Option<RootDoma
 
 /// Whether a host of the child leads to none of the aliases that the bucket holds. Only the records of a managed bucket list them.
 pub(super) fn is_astray(kind: ExposureKind, child: &Child, bucket: &GarageBucket, facts: &dyn Facts) -> bool {
-    // A bucket that was lost before Routewright first saw it has no record.
+    // A lost bucket holds no alias, whatever its record says.
     let is_lost = find(bucket.conditions(), "Ready")
         .is_some_and(|ready| ready.reason == RefusalReason::BucketLost.as_str());
-    let record = bucket
-        .annotations()
-        .get(ALIASES_ANNOTATION)
-        .map(String::as_str)
-        .or(is_lost.then_some(""));
+    let record = if is_lost {
+        Some("")
+    } else {
+        bucket.annotations().get(ALIASES_ANNOTATION).map(String::as_str)
+    };
     let Some(record) = record.filter(|_| is_managed(&bucket.metadata)) else {
         return false;
     };

@@ -122,6 +122,24 @@ async fn the_child_of_a_lost_bucket_goes_even_if_a_mistake_would_keep_it() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_child_of_a_bucket_that_was_lost_under_another_manager_goes() {
+    for exposure in [by_ingress(), by_route()] {
+        let world = World::new();
+        let mut story = expose(&world, exposure, "blog.site.test").await;
+        story.stop().await;
+        let id = world.only().await.id;
+        story.edit(json!({"metadata": {"annotations": null, "finalizers": null}}));
+        let mut status = story.server.get("GarageBucket", "web", "blog").unwrap()["status"].take();
+        status.as_object_mut().unwrap().remove("createdAt").unwrap();
+        story.server.set_status("GarageBucket", "web", "blog", status);
+        world.garage.lose(&id);
+        story.restart(&exposing()).await;
+        assert!(ready(&story).starts_with("False/BucketLost"), "{}", ready(&story));
+        assert_eq!(story.ingress().or(story.route()), None);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_route_goes_as_soon_as_another_object_gets_its_alias() {
     let world = World::new();
     let mut story = expose(&world, by_route(), "www.example.org").await;

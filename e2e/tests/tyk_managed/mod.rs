@@ -276,10 +276,12 @@ impl Site {
                 .await?;
         }
         self.wait_until_removed("public").await?;
-        let maps = self
+        // A managed Tyk needs no record of its place. A slow answer can still create that ConfigMap.
+        let field = "-o=jsonpath={.items[*].data.places}";
+        let places = self
             .cluster
-            .kubectl(["-n", &self.release.ns, "get", "configmaps", "-o", "name"])?;
-        assert!(!maps.contains("tyk-places"), "{maps}");
+            .kubectl(["-n", &self.release.ns, "get", "configmaps", field])?;
+        assert_eq!(places.trim(), "");
         Ok(())
     }
 

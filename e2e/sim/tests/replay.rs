@@ -205,12 +205,13 @@ fn histories_with_previews_break_no_rule() {
 /// buckets are gone, a backup of a half-made bucket, Pods that restart empty, a Pod that misses a new route, and Pods
 /// that miss a removal, also under an earlier leader or while a route of that name comes and goes unseen. Two have
 /// a CA that is gone for less than a second, and rivals of one second.
+/// In 240, the child of the former kind loses its label.
 /// In 1641, a bucket is lost while its exposure names both kinds. In 4 000 000 360 and 4 000 001 401, a late write revives an API.
 #[test]
 #[ignore = "needs minutes without optimisation"]
 fn histories_that_once_broke_a_rule_pass() {
     let early = [
-        286_u64, 650, 676, 912, 1641, 3904, 4262, 5012, 5668, 7900, 8739, 10_144,
+        240_u64, 286, 650, 676, 912, 1641, 3904, 4262, 5012, 5668, 7900, 8739, 10_144,
     ];
     let later = [
         2_000_000_057,

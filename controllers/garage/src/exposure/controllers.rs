@@ -20,7 +20,7 @@ use super::{
     condition::CONTRACT,
     filters::check_adoption,
     former_ingress::keep_served_ingress,
-    former_kind::{mention_former, on_former_gone, on_replacement},
+    former_kind::{UnnamedChildren, mention_former, on_former_gone, on_replacement},
     ingress::read_addresses,
     lookup::ExposureFacts,
     metrics::count_exposures,
@@ -79,6 +79,7 @@ pub struct ExposureController<E> {
     /// `None` if no cache of children feeds them.
     claims: Option<HostClaims>,
     ownerless: OwnerlessChildren,
+    unnamed: UnnamedChildren,
     exposer: PhantomData<fn() -> E>,
 }
 
@@ -97,6 +98,7 @@ impl<E: Exposer> ExposureController<E> {
             pace,
             claims: None,
             ownerless: OwnerlessChildren::default(),
+            unnamed: UnnamedChildren::default(),
             exposer: PhantomData,
         }
     }
@@ -171,6 +173,10 @@ impl<E: Exposer> Controller for ExposureController<E> {
         };
         let mut plan = plan(E::KIND, &request.object, reach, self.facts.as_ref())?;
         self.claim_hostnames(&request.object, &mut plan)?;
+        if reach == Reach::Full {
+            self.unnamed
+                .track(E::KIND, &request.object, &mut plan, self.facts.as_ref());
+        }
         if E::KIND == ExposureKind::Ingress {
             self.hold_addresses(&request.object, &mut plan);
         }
@@ -274,6 +280,7 @@ fn build_controller<E: Exposer>(
     let pace = AddressPace(context.per_object::<ExposureController<E>, _>());
     let controller = ExposureController {
         claims: Some(claims),
+        unnamed: UnnamedChildren(context.per_object::<ExposureController<E>, _>()),
         ..ExposureController::new(own.clone(), is_enabled, Arc::new(context.presence), pace)
     };
     let operator = operator

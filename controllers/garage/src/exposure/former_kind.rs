@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use reconcile_kit::{
-    Child, Object as _, Report,
+    Child, ChildPlan, Object as _, PerObject, Plan, Report,
     cache::{Change, Listener},
     run::WorkQueue,
     status::{condition::find, progress::RECONCILING},
@@ -19,7 +19,10 @@ use super::{
     lookup::ExposureFacts,
     selection::Selection,
 };
-use crate::facts::{Bucket, reference::name_of};
+use crate::facts::{
+    Bucket,
+    reference::{name_of, namespace_of},
+};
 
 /// Whether the bucket's website is served as its present spec asks.
 pub(super) fn is_served_now(bucket: &Bucket) -> bool {
@@ -41,6 +44,37 @@ pub(super) fn find_bridge(
     ChildRef::new(kind, bucket)
         .find_owned(facts)
         .filter(|live| !live.terminating() && may_stay(kind, live, bucket, facts.garage(), false))
+}
+
+/// The buckets with a child that their plan does not name. The status may name its successor, and the cache drops a child
+/// that loses its labels, so its removal has to ask the API server.
+#[derive(Default)]
+pub(super) struct UnnamedChildren(pub PerObject<()>);
+
+impl UnnamedChildren {
+    /// Remembers a child that the plan leaves alone, and lets the next removal verify that it is gone.
+    pub(super) fn track<V>(
+        &self,
+        kind: ExposureKind,
+        bucket: &Bucket,
+        plan: &mut Plan<V>,
+        facts: &dyn ExposureFacts,
+    ) {
+        let meta = &bucket.metadata;
+        let (namespace, name) = (namespace_of(meta), name_of(meta));
+        let uid = meta.uid.as_deref().unwrap_or_default();
+        // The child comes before its redirects.
+        match plan.children.first_mut() {
+            None if ChildRef::new(kind, bucket).find_owned(facts).is_some() => {
+                self.0.insert(namespace, name, uid, ());
+            }
+            Some(ChildPlan::Gone { verify, .. }) => self.0.remove_if(namespace, name, |_, ()| {
+                *verify = true;
+                true
+            }),
+            _ => {}
+        }
+    }
 }
 
 /// Adds to a report of the new kind that the child of the `former` kind still serves.

@@ -129,6 +129,24 @@ async fn the_condition_forgets_an_old_child_that_is_deleted_by_hand() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_old_child_that_loses_its_labels_under_a_later_leader_is_removed() {
+    let no_class = json!({"gateway": null, "ingress": {"ingressClassName": "pubilc"}});
+    for (kind, from, to) in [
+        ("Ingress", by_ingress(), on(json!({"name": "pubilc"}))),
+        ("HTTPRoute", by_route(), no_class),
+    ] {
+        let mut story = Story::exposed(from).await;
+        change(&mut story, to).await;
+        story.restart(&both()).await;
+        story
+            .server
+            .edit(kind, "web", ROUTE, json!({"metadata": {"labels": null}}));
+        story.settle().await;
+        assert_eq!(story.server.get(kind, "web", ROUTE), None);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_route_moves_only_after_the_new_gateway_has_accepted_a_probe() {
     let mut story = serve(by_route()).await;
     let route = story.route();

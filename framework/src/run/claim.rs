@@ -92,8 +92,15 @@ impl Claim {
     /// The API server confirmed a renewal that was sent at this moment.
     pub(super) fn record_renewal(&self, sent: Instant) {
         let is_behind = *self.is_behind.borrow();
+        let fence_end = self.clock.deadline();
         self.clock.record_renewal(sent);
         self.set_held(!is_behind);
+        // Other tasks read the clock themselves, so they may wait out a pause that `watch_fence` had no turn to publish.
+        if fence_end.is_some_and(|end| end <= Instant::now())
+            && let Some(shared) = self.shared.upgrade()
+        {
+            shared.leads.send_modify(|_| ());
+        }
     }
 
     /// This process holds the Lease after another one may have acted.

@@ -113,14 +113,7 @@ impl Leadership {
     ) -> Result<Self, InvalidLease> {
         config.validate()?;
         let this = Self::build(config.fence, false);
-        let claim = Claim {
-            shared: Arc::downgrade(&this.0),
-            clock: Arc::clone(&this.0.clock),
-            stop: this.0.stop.clone(),
-            name: config.name.clone(),
-            metrics: metrics.clone(),
-            is_behind: watch::Sender::new(false),
-        };
+        let claim = this.build_claim(&config.name, metrics);
         let candidate = Candidate::new(config, client, jitter, wall_clock);
         let stop = this.0.stop.clone();
         let task = tokio::spawn(async move {
@@ -133,6 +126,17 @@ impl Leadership {
         });
         *this.0.task.lock() = Some(AbortOnDropHandle::new(task));
         Ok(this)
+    }
+
+    fn build_claim(&self, name: &str, metrics: &Metrics) -> Claim {
+        Claim {
+            shared: Arc::downgrade(&self.0),
+            clock: Arc::clone(&self.0.clock),
+            stop: self.0.stop.clone(),
+            name: name.to_owned(),
+            metrics: metrics.clone(),
+            is_behind: watch::Sender::new(false),
+        }
     }
 
     /// Makes this process list the watches of `hub` again when it takes the Lease over, and lead only afterwards, or after
@@ -209,5 +213,38 @@ impl Leadership {
         if let Some(task) = task {
             let _ = timeout(RELEASE_LIMIT + Duration::from_secs(1), task).await;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+
+    use super::*;
+    use crate::{
+        cache::Presence,
+        run::{StartContext, Supervisor, Unit, UnitState},
+    };
+
+    #[tokio::test(start_paused = true)]
+    async fn a_controller_starts_after_a_pause_that_was_never_published() {
+        // Given a leader whose fence has passed while its election got no processor
+        let fence = Duration::from_secs(10);
+        let leadership = Leadership::build(fence, false);
+        let claim = leadership.build_claim("lease", &Metrics::default());
+        claim.record_renewal(Instant::now());
+        tokio::time::sleep(fence).await;
+        let supervisor = Supervisor::new(Presence::fixed([]), leadership.clone(), Metrics::default());
+        supervisor.add(Unit::new("things", |context: StartContext| {
+            context.running();
+            context.stop.cancelled_owned().boxed()
+        }));
+        tokio::time::sleep(fence / 10).await;
+        assert_eq!(supervisor.status()[0].state, UnitState::WaitingForLease);
+
+        // When the election sees the answer to its renewal before the end of the fence, then the controller runs
+        claim.record_renewal(Instant::now());
+        tokio::time::sleep(fence / 10).await;
+        assert_eq!(supervisor.status()[0].state, UnitState::Running);
     }
 }

@@ -125,8 +125,12 @@ impl Tyks {
 
     /// Takes the place of the network.
     pub(crate) fn wire(&self) -> Wire {
-        let inner = Arc::clone(&self.0);
-        Arc::new(move |request| Box::pin(Arc::clone(&inner).carry(request)))
+        // A stopped operator's wiring can outlive its story, and must not keep the processes of a Tyk Gateway alive.
+        let inner = Arc::downgrade(&self.0);
+        Arc::new(move |request| match inner.upgrade() {
+            Some(inner) => Box::pin(inner.carry(request)),
+            None => Box::pin(std::future::pending()),
+        })
     }
 
     pub(crate) fn handle(&self, url: &str) -> Handle {

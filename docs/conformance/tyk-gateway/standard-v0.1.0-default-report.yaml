@@ -1,5 +1,5 @@
 apiVersion: gateway.networking.k8s.io/v1
-date: "2026-12-26T10:32:52Z"
+date: "2027-01-01T13:41:18Z"
 gatewayAPIChannel: standard
 gatewayAPIVersion: v1.6.3
 implementation:

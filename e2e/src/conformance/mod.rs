@@ -320,6 +320,7 @@ pub async fn run(cluster: &'static Cluster, which: Which, options: RunOptions) -
     let setup = crate::install::tyk::Setup {
         has_extensions: options.extensions,
         is_quick: true,
+        requests_cpu: true,
         ..Default::default()
     };
     // A deletion that misses a batch takes two reloads, and Tyk Gateway reloads once a second.

@@ -114,6 +114,19 @@ impl<'a> Play<'a> {
         .await
     }
 
+    /// A draining Pod still answers, and the gap after it would count against the next mistake.
+    async fn await_ready_pod(&self) -> Result<()> {
+        let subject = self.build_subject();
+        wait::eventually("a ready Pod", LIMIT, || async {
+            let live = self.venue.read(&subject).await.map_err(|e| e.to_string())?;
+            let status = live.unwrap_or_default()["status"].take();
+            (status["readyReplicas"] == 1)
+                .then_some(())
+                .ok_or_else(|| status.to_string())
+        })
+        .await
+    }
+
     /// Applies manifests, and waits until their statuses have followed.
     async fn apply(&self, objects: &[Value]) -> Result<()> {
         for object in objects {
@@ -293,6 +306,9 @@ impl<'a> Play<'a> {
             Mistake::Replaced => self.replace(&self.build_subject()).await?,
         }
         self.watch().await?;
+        if self.row.subject == Piece::PlaneDeployment {
+            self.await_ready_pod().await?;
+        }
         self.await_serving().await?;
         let Tally {
             served,

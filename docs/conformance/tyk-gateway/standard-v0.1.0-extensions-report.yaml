@@ -1,5 +1,5 @@
 apiVersion: gateway.networking.k8s.io/v1
-date: "2026-12-31T21:58:17Z"
+date: "2027-01-01T15:25:57Z"
 gatewayAPIChannel: standard
 gatewayAPIVersion: v1.6.3
 implementation:

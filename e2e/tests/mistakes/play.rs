@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::client::Client;
 use super::manifests::{Manifests, Piece, merge};
 use super::table::{Mistake, Outcome, Row, Slip};
-use super::venue::{LIMIT, Venue, is_observed};
+use super::venue::{LIMIT, Venue, identify, is_observed};
 
 const PAUSE: Duration = Duration::from_millis(250);
 /// The least number of requests after each step.
@@ -117,14 +117,13 @@ impl<'a> Play<'a> {
     /// A draining Pod still answers, and the gap after it would count against the next mistake.
     async fn await_ready_pod(&self) -> Result<()> {
         let subject = self.build_subject();
-        wait::eventually("a ready Pod", LIMIT, || async {
-            let live = self.venue.read(&subject).await.map_err(|e| e.to_string())?;
-            let status = live.unwrap_or_default()["status"].take();
-            (status["readyReplicas"] == 1)
-                .then_some(())
-                .ok_or_else(|| status.to_string())
-        })
-        .await
+        let (kind, name) = identify(&subject);
+        let stage = self.venue.find_stage(&subject);
+        stage
+            .until("a ready Pod", kind, name, |live| {
+                (live["status"]["readyReplicas"] == 1).then_some(())
+            })
+            .await
     }
 
     /// Applies manifests, and waits until their statuses have followed.

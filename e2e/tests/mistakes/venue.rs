@@ -270,7 +270,7 @@ impl Venue {
     }
 }
 
-fn identify(object: &Value) -> (&str, &str) {
+pub(super) fn identify(object: &Value) -> (&str, &str) {
     (
         object["kind"].as_str().unwrap(),
         object["metadata"]["name"].as_str().unwrap(),

@@ -16,6 +16,8 @@ use crate::tools::programs::{self, Features, Program};
 use crate::tools::{Part, Tools};
 
 const WITHOUT_SIMULATOR: &str = "--exclude=routewright-sim";
+/// These start thousands of clients. Each would parse the machine's CAs, which have signed nothing of a test.
+const WITHOUT_SYSTEM_CAS: [&str; 3] = ["tyk", "sync", "garage"];
 
 /// Lists jobs, and asks Cargo once for each selection of programs.
 pub(super) struct Planner {
@@ -56,6 +58,12 @@ impl Planner {
         if words.is_empty() || matches!(part.members, Members::Rows(_)) {
             for row in part.rows() {
                 jobs.extend(self.prepare_row(row, words)?);
+            }
+        }
+        if matches!(part.members, Members::Simulator(_)) {
+            // The part `real-tyk` plays these searches on the gateway.
+            for job in &mut jobs {
+                job.command.env_remove("TYK_GATEWAY_BIN");
             }
         }
         if part.name == REMAINDER {
@@ -102,6 +110,11 @@ impl Planner {
             let mut command = program.command(words);
             if is_repeated_on_tyk(&program.name) {
                 command.env_remove("TYK_GATEWAY_BIN");
+            }
+            if WITHOUT_SYSTEM_CAS.contains(&program.name.as_str()) {
+                command
+                    .env("SSL_CERT_FILE", "/dev/null")
+                    .env_remove("SSL_CERT_DIR");
             }
             jobs.push(prepare_busy(&program.label(), command));
         }

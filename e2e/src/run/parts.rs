@@ -109,6 +109,7 @@ pub(super) static PARTS: [SuitePart; 18] = [
     SuitePart { name: "sim", about: "hundreds of simulated histories, and every seed of the model", members: Members::Simulator(&[
         tests("routewright_tyk", "model::tests::incremental::").with(&[("TYK_MODEL_SEQUENCES", "10000")]).busy(),
         tests("tyk", "tyk_extensions::bypass_sets::").with(&[("BYPASS_SETS", "2000")]).busy(),
+        tests("tyk", "tyk_extensions::differential::").with(&[("TYK_DIFFERENTIAL_SETS", "200")]).busy(),
     ]) },
     SuitePart { name: "packages", about: "the operator from `cargo install`, of the packages and of a git URL", members: Members::Rows(&[
         scenarios("installed::").busy(),

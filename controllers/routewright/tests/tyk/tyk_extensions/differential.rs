@@ -1,7 +1,7 @@
 //! Random routes of two teams on overlapping hosts and paths. A reference matcher, which reads the manifests and shares no code
 //! with the product, says which rule must serve each request.
 //!
-//! `TYK_DIFFERENTIAL_SETS` sets the number of sets: 200 by default, or 20 for a Tyk Gateway, which needs a second for each.
+//! `TYK_DIFFERENTIAL_SETS` sets the number of sets: 20 by default, and 200 in the part `sim`. A Tyk Gateway needs a second for each.
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
@@ -247,7 +247,7 @@ fn every_request_reaches_the_rule_that_the_reference_matcher_names() {
         let given = std::env::var("TYK_DIFFERENTIAL_SETS")
             .ok()
             .map(|sets| sets.parse().unwrap());
-        let sets: usize = given.unwrap_or(if site.is_real { 20 } else { 200 });
+        let sets: usize = given.unwrap_or(20);
         let mut dice = Dice::new(u64::from_le_bytes([7; 8]));
         let (mut routes, mut listeners, mut served) = (BTreeMap::new(), Value::Null, 0);
         for set in 0..sets {

@@ -1,5 +1,5 @@
 apiVersion: gateway.networking.k8s.io/v1
-date: "2026-12-30T07:40:29Z"
+date: "2027-01-01T16:32:23Z"
 gatewayAPIChannel: standard
 gatewayAPIVersion: v1.6.3
 implementation:

@@ -398,6 +398,9 @@ pub fn write(seed: u64) -> History {
     if seed >= crate::keys::FIRST_SEED {
         return crate::keys::write(seed);
     }
+    if crate::windows::WINDOW_SEEDS.contains(&seed) {
+        return crate::windows::write(seed);
+    }
     let mut random = Random::seeded(seed);
     let mut installations = installations(&mut random);
     let mut templates = universe::templates();

@@ -53,4 +53,5 @@ mod revivals;
 pub mod rights;
 pub mod schema;
 pub mod universe;
+pub mod windows;
 pub mod world;

@@ -101,6 +101,21 @@ fn histories_with_backends_and_logins_break_no_rule() {
 
 #[test]
 #[ignore = "needs minutes without optimisation"]
+fn histories_with_rare_windows_break_no_rule() {
+    let from = routewright_sim::windows::WINDOW_SEEDS.start.to_string();
+    let output = Command::new(env!("CARGO_BIN_EXE_sim"))
+        .args(["--seeds", "20", "--from", &from, "--shorten", "0"])
+        .output()
+        .unwrap();
+    let told = String::from_utf8(output.stdout).unwrap();
+    assert!(
+        output.status.success() && told.contains("exposure.class"),
+        "{told}"
+    );
+}
+
+#[test]
+#[ignore = "needs minutes without optimisation"]
 fn histories_with_keys_break_no_rule() {
     let from = routewright_sim::keys::FIRST_SEED.to_string();
     let output = Command::new(env!("CARGO_BIN_EXE_sim"))

@@ -1,5 +1,5 @@
 apiVersion: gateway.networking.k8s.io/v1
-date: "2027-01-01T13:41:18Z"
+date: "2027-01-01T17:08:06Z"
 gatewayAPIChannel: standard
 gatewayAPIVersion: v1.6.3
 implementation:

@@ -18,6 +18,8 @@ pub(super) struct Doubts(PerObject<DeletionMemory>);
 struct DeletionMemory {
     has_held_objects: bool,
     has_deleted: bool,
+    /// The bucket is deleted, and only the finalizer is left.
+    has_ended: bool,
     /// The last doubted answer, and the time since which Garage has given no other one.
     doubted: Option<(Doubt, Instant)>,
 }
@@ -84,6 +86,22 @@ impl Doubts {
         let has_deleted = |memory: &mut DeletionMemory| memory.has_deleted;
         self.0
             .with(&wanted.namespace, &wanted.name, &wanted.uid, has_deleted)
+            == Some(true)
+    }
+
+    /// Notes that nothing holds the object any longer.
+    pub(super) fn note_release(&self, wanted: &WantedBucket) {
+        self.0
+            .with(&wanted.namespace, &wanted.name, &wanted.uid, |memory| {
+                memory.has_ended = memory.has_deleted;
+            });
+    }
+
+    pub(super) fn has_ended(&self, wanted: &WantedBucket) -> bool {
+        self.0
+            .with(&wanted.namespace, &wanted.name, &wanted.uid, |memory| {
+                memory.has_ended
+            })
             == Some(true)
     }
 

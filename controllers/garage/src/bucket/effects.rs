@@ -352,7 +352,15 @@ impl Effects<BucketController> for BucketEffects {
         plan: &BucketPlan,
         owner: &OwnerPatch,
     ) -> Result<Undone<BucketState>, ReconcileError> {
+        let wanted = WantedBucket::of(&request.object, None);
+        // The removal of the finalizer can meet a conflict. Garage's "no such bucket" would then be doubted.
+        if self.doubts.has_ended(&wanted) {
+            return Ok(Undone::Released);
+        }
         let state = self.carry_out(request, plan, owner).await?;
+        if state.is_none() {
+            self.doubts.note_release(&wanted);
+        }
         Ok(state.map_or(Undone::Released, Undone::Pending))
     }
 

@@ -206,6 +206,19 @@ async fn a_bucket_that_was_deleted_is_not_called_left_when_its_finalizer_needs_a
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_finalizer_that_needs_a_second_try_asks_garage_nothing() {
+    let world = World::new();
+    let mut story = world.ready(blog()).await;
+    let patches = Matcher::writes().resource("garagebuckets").subresource("");
+    story.server.fault(patches, Fault::Conflict, Times::Count(2));
+    world.calls();
+    delete(&story);
+    after(&mut story, 10).await;
+    assert_eq!(world.calls(), ["DeleteBucket", "GetBucketInfo garage-rsv-…"]);
+    assert!(story.server.get("GarageBucket", "web", "blog").is_none());
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_crd_that_is_gone_lets_the_object_go_and_one_without_our_version_does_not() {
     for gone in [true, false] {
         let world = World::new();

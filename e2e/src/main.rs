@@ -201,6 +201,7 @@ fn run(cli: Cli) -> Result<ExitCode> {
         ..suite::Arguments::default()
     })) {
         What::Test(arguments) => {
+            arguments.check()?;
             let passed = suite::run(&arguments);
             return Ok(if passed {
                 ExitCode::SUCCESS

@@ -11,12 +11,17 @@ use crate::base::error::{IoContext, Result};
 use crate::base::sh;
 
 /// The beginnings of the variables that select tests, or the programs that they run.
-const SELECTING: [&str; 12] = [
+const SELECTING: [&str; 18] = [
+    "BYPASS_",
     "CERT_MANAGER_",
+    "CONFORMITY_",
+    "DIAGNOSE_",
     "E2E_",
+    "FAKE_APISERVER_",
     "FUZZ_",
     "GARAGE_",
     "INGRESS2GATEWAY_",
+    "MANY_SITES_",
     "MISTAKES_",
     "RECORD",
     "REPLAY",
@@ -24,6 +29,7 @@ const SELECTING: [&str; 12] = [
     "TRANSPARENCY_",
     "TYK_",
     "UPDATE_",
+    "VERDICT_",
 ];
 const NOT_SELECTING: [&str; 3] = ["E2E_LANES", "E2E_TIMES", "ROUTEWRIGHT_BOOK"];
 

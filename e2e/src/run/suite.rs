@@ -30,6 +30,42 @@ pub struct Arguments {
     pub words: Vec<String>,
 }
 
+impl Arguments {
+    /// Refuses a word that looks like a part or a flag of the runner, and would silently select tests by name.
+    ///
+    /// # Errors
+    /// With the word that was probably meant.
+    pub fn check(&self) -> Result<()> {
+        let mut words = self.words.iter().take_while(|word| *word != "--");
+        if let Some(flag) = words
+            .clone()
+            .find_map(|word| find_similar(word, ["--resume", "--lean"]))
+        {
+            return Err(Error::other(format!(
+                "the flag is called {flag}, and stands before the names of parts"
+            )));
+        }
+        if let Some(word) = words.find(|word| !PARTS.iter().any(|part| part.is_named(word)))
+            && let Some(part) = find_similar(word, PARTS.iter().map(|part| part.name))
+            && !PARTS
+                .iter()
+                .flat_map(SuitePart::rows)
+                .any(|row| row.prefixes.contains(&format!("{word}::")))
+        {
+            return Err(Error::other(format!(
+                "no part is called {word}: write {part}, or more of the name of a test"
+            )));
+        }
+        Ok(())
+    }
+}
+
+fn find_similar<'a>(word: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+    known
+        .into_iter()
+        .find(|name| strsim::damerau_levenshtein(word, name) <= 1)
+}
+
 /// The end of a part.
 enum Outcome {
     Ran(Count),
@@ -119,6 +155,12 @@ pub fn run(arguments: &Arguments) -> bool {
     outcomes.extend(timed("all parts", || run_parts(planned, passes.as_ref())));
 
     let mut report = Vec::new();
+    if !wanted.words.is_empty() {
+        report.push(format!(
+            "\nThe test programs got these arguments: {}",
+            wanted.words.join(" ")
+        ));
+    }
     if wanted.words.is_empty() && wanted.parts.len() < PARTS.len() {
         report.push("\nLeft out (docs/src/testing.md says what each part needs):".to_owned());
         let others = PARTS.iter().filter(|part| !wanted.parts.contains(part));
@@ -186,6 +228,33 @@ fn timed<T>(what: &str, step: impl FnOnce() -> T) -> T {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_mistyped_part_and_a_misplaced_flag_are_refused() {
+        for (line, advice) in [
+            ("unti", Some("write unit")),
+            ("unit fakeapi a_page", Some("write fake-api")),
+            ("unit --resume", Some("called --resume")),
+            ("--resum unit", Some("called --resume")),
+            ("unit fake-api a_page --exact", None),
+            ("unit -- gateway", None),
+            ("website", None),
+        ] {
+            let words = line.split(' ').map(str::to_owned).collect();
+            let error = Arguments {
+                words,
+                ..Arguments::default()
+            }
+            .check()
+            .err();
+            let text = error.map(|error| error.to_string());
+            assert_eq!(text.is_some(), advice.is_some(), "{line}");
+            assert!(
+                text.unwrap_or_default().contains(advice.unwrap_or_default()),
+                "{line}"
+            );
+        }
+    }
 
     #[test]
     fn parts_come_first_and_names_of_tests_after_them() {

@@ -19,6 +19,7 @@ mod child;
 mod claims;
 pub mod class;
 pub mod condition;
+mod contest;
 pub mod controllers;
 pub mod filters;
 mod former_ingress;

@@ -17,6 +17,7 @@ use super::{
     child::{ChildRef, describe_serving, hostnames_of},
     class::{ClassEvidence, ClassState},
     condition::{CONDITION, FIELD, LONG_RETRY, Reason, SHORT_RETRY, find_condition, recorded_kind},
+    contest::describe_lost_spec,
     ingress::read_addresses,
     names::child_name,
     plan::ExposurePlan,
@@ -115,7 +116,13 @@ pub fn report(kind: ExposureKind, bucket: &GarageBucket, plan: &ExposurePlan, ch
             };
             let report = report_exposed(kind, bucket, resolved, &evidence, held.as_deref(), children);
             let report = dead_end.as_deref().into_iter().fold(report, note_dead_end);
-            let report = judge_redirects(report, resolved, children);
+            let mut report = judge_redirects(report, resolved, children);
+            if let Some(message) = describe_lost_spec(resolved, children)
+                && let Some(own) = report.conditions.first_mut()
+                && implies_child(own.reason)
+            {
+                *own = condition(Reason::NotReady, message);
+            }
             note_shared(report, shared, &resolved.namespace)
         }
     }
@@ -315,7 +322,7 @@ fn report_exposed(
     match &child.state {
         ChildState::Contested { .. } if child.live.is_none() => {
             let message = format!(
-                "another client keeps deleting {resolved}; it is recreated every 5 minutes: find and stop that client"
+                "another client keeps deleting {resolved}, or removing its labels; it is restored every 5 minutes: find and stop that client"
             );
             Report::new(Outcome::Done)
                 .condition(condition(Reason::NotReady, message))
@@ -405,7 +412,7 @@ fn report_applied(
     child: &SettledChild,
 ) -> Report {
     let live = child.live.as_deref();
-    // A contested object changes back and forth: the event names that, and status follows neither side.
+    // A contested object changes back and forth: the condition names that, and the other fields follow neither side.
     let judged = live.filter(|_| !matches!(child.state, ChildState::Contested { .. }));
     let ObservedChild { mut block, readiness } = observe_child(kind, resolved, held, live);
     if judged.is_none() {

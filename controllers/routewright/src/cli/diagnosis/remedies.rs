@@ -83,6 +83,7 @@ const BUCKET_STEPS: &[StepRow] = &[
     ("GatewayAPIUnavailable", "does not serve", Plain, "Install the Gateway API CRDs. The operator needs no restart."),
     ("GatewayAPIUnavailable", "", Plain, "Upgrade the Helm release with --set gatewayAPI.enabled=true, or use spec.websiteExposure.ingress."),
     ("NotReady", "keeps deleting", Plain, "Find and stop the client that deletes the Ingress or HTTPRoute."),
+    ("NotReady", "keeps changing", Plain, "Stop the client that changes the Ingress or HTTPRoute."),
     ("NotReady", "is being deleted", Plain, "Repair the controller that owns the finalizer, or remove the finalizer."),
     ("NotReady", "the backend Service", Symptom, "Create the Service, or correct spec.websiteExposure.backendRef."),
     ("NotReady", "ResolvedRefs is False", Symptom, "Check that the backend's Service and each ExtensionRef exist. A Service in another namespace needs a ReferenceGrant there."),

@@ -352,7 +352,9 @@ async fn a_contest_slows_down_and_names_the_other_side() {
         story.settle().await,
         [
             "GET(metadata) ingresses blog-website -> 200",
-            "EVENT Warning ContestedField"
+            "APPLY garagebuckets/status blog -> 200",
+            "EVENT Warning ContestedField",
+            "EVENT Warning NotReady"
         ]
     );
     let events = story.events();
@@ -362,7 +364,11 @@ async fn a_contest_slows_down_and_names_the_other_side() {
             .any(|e| e.starts_with("Warning ContestedField: ") && e.contains("gitops")),
         "{events:#?}"
     );
-    assert_eq!(story.says(), "True/Exposed: Ingress web/blog-website");
+    let said = story.says();
+    assert!(
+        said.starts_with("False/NotReady: gitops keeps changing /spec/ingressClassName "),
+        "{said}"
+    );
 
     // Another client repeats its change every ten seconds for half an hour.
     let (mut reverts, mut others) = (0, 0);
@@ -373,10 +379,41 @@ async fn a_contest_slows_down_and_names_the_other_side() {
         (reverts, others) = (reverts + applies, others + calls.len() - applies);
     }
     assert!((5..=20).contains(&reverts), "{reverts} reverts of 180 edits");
+    // Each revert turns the condition True, and the next edit False: two statuses and three events.
     assert!(
-        others <= 2 * reverts,
+        others <= 5 * reverts,
         "{others} other requests beside {reverts} reverts"
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_contested_child_is_exposed_only_while_it_has_the_wanted_spec() {
+    let hash = json!({"metadata": {"annotations": {"routewright.dev/applied-hash": null}}});
+    for (change, expected) in [
+        (
+            json!({"spec": {"rules": [{"host": "oops.site.test"}]}}),
+            "False/NotReady: gitops keeps changing /spec/rules/0/host of Ingress web/blog-website",
+        ),
+        (hash, "True/Exposed"),
+    ] {
+        let mut story = Story::exposed(by_ingress()).await;
+        for _ in 0..6 {
+            story
+                .server
+                .edit_as("gitops", "Ingress", "web", "blog-website", change.clone());
+            story.settle().await;
+        }
+        assert!(
+            story
+                .events()
+                .iter()
+                .any(|event| event.contains("ContestedField"))
+        );
+        assert!(story.says().starts_with(expected), "{}", story.says());
+        story.pass(Duration::from_secs(340)).await;
+        assert_eq!(story.says(), "True/Exposed: Ingress web/blog-website");
+        assert_eq!(story.hosts(), ["blog.site.test"]);
+    }
 }
 
 #[tokio::test(start_paused = true)]

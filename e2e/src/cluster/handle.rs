@@ -431,6 +431,16 @@ impl Cluster {
         sh::run_with_input(self.kubectl_command(args)?, yaml)
     }
 
+    /// Gives each new container of a namespace a share of the processors. Without one, busy neighbours leave it no time to answer.
+    ///
+    /// # Errors
+    /// When the API server refuses the LimitRange.
+    pub fn reserve_cpu(&self, namespace: &str) -> Result<()> {
+        let range = serde_json::json!({"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "cpu", "namespace": namespace},
+            "spec": {"limits": [{"type": "Container", "defaultRequest": {"cpu": "20m"}}]}});
+        self.apply(&range.to_string()).map(drop)
+    }
+
     /// `helm` with all rights, prepared.
     ///
     /// # Errors

@@ -79,13 +79,6 @@ pub(super) fn is_observed(status: &Value, generation: &Value) -> bool {
     }
 }
 
-/// Gives each container of a namespace a share of the processors. Without one, a busy API server leaves it no time to answer.
-fn reserve_cpu(cluster: &Cluster, namespace: &str) -> Result<()> {
-    let range = json!({"apiVersion": "v1", "kind": "LimitRange", "metadata": {"name": "cpu", "namespace": namespace},
-        "spec": {"limits": [{"type": "Container", "defaultRequest": {"cpu": "20m"}}]}});
-    cluster.apply(&range.to_string()).map(drop)
-}
-
 fn find_tyk() -> Result<Which> {
     Ok(Which::given()?.unwrap_or(Which::Double))
 }
@@ -113,7 +106,7 @@ impl Venue {
             }
         } else {
             cluster.own_node()?;
-            reserve_cpu(cluster, platform.name())?;
+            cluster.reserve_cpu(platform.name())?;
             cluster.gateway_crds("standard").await?;
             managed = tyk_managed::load_images(cluster, find_tyk()?).await?;
             managed["replicas"] = json!(1);
@@ -202,7 +195,7 @@ impl Venue {
             return tyk_local::start(plane);
         }
         let namespace = cluster.namespace("tyk").await?;
-        reserve_cpu(cluster, namespace.name())?;
+        cluster.reserve_cpu(namespace.name())?;
         let setup = tyk::Setup {
             has_extensions: true,
             ..tyk::Setup::default()

@@ -99,6 +99,7 @@ impl Sites {
             release: Release::new(cluster, "routewright", home)?,
             values: json!({"tyk": tyk, "garageBuckets": on, "gatewayAPI": on}),
         };
+        cluster.reserve_cpu(s.ns())?;
         site.prepare_namespace().await?;
         site.release.install(site.values.clone()).await?;
         let certificate = issue_certificate(&site).await?;

@@ -5,6 +5,8 @@
 //! folder `config/crd/bases` of its source, and run `cargo e2e test garage_operator --ignored`. The binary runs without its
 //! webhooks, against a Garage that it does not manage.
 
+use std::time::Duration;
+
 use routewright_e2e::base::audit::Mark;
 use routewright_e2e::base::sh::Process;
 use routewright_e2e::base::wait;
@@ -20,6 +22,8 @@ const THEIRS: &str = "garagebucket.garage.rajsingh.info/finalizer";
 const KEY: &str = "GarageKey";
 const GRANT: &str = "GarageReferenceGrant";
 const ACCOUNT: &str = "garage-operator";
+/// If garage-operator deletes a key first, Routewright finds neither key nor bucket, just as in a wrong Garage.
+const WAIT_FOR_WITNESS: Duration = Duration::from_mins(5);
 
 fn read_variable(name: &str) -> String {
     std::env::var(name).unwrap_or_else(|_| panic!("{name} is not set: see the head of garage_operator.rs"))
@@ -173,9 +177,9 @@ async fn check_keys(stage: &Stage, garage: &Garage, before: &Value, secret: &Val
     assert_eq!(count_in_garage(garage, "/v2/ListKeys").await?, 1);
     assert!(stage.get("Secret", "new").await?.is_none());
 
-    // When our former key is deleted, then no finalizer holds it, and it leaves Garage in spite of Retain
+    // When our former key is deleted, then the object goes, and the key leaves Garage in spite of Retain
     stage.delete(KEY, "app").await?;
-    stage.gone(KEY, "app").await?;
+    stage.gone_within(KEY, "app", WAIT_FOR_WITNESS + SOON).await?;
     assert_eq!(count_in_garage(garage, "/v2/ListKeys").await?, 0);
     Ok(())
 }

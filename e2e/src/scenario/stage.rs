@@ -296,7 +296,15 @@ impl Stage {
     /// # Errors
     /// [`Error::Timeout`].
     pub async fn gone(&self, kind: &str, name: &str) -> Result<()> {
-        wait::eventually(&format!("{kind} {name} gone"), SOON, || async {
+        self.gone_within(kind, name, SOON).await
+    }
+
+    /// Waits like [`Self::gone`], with another limit.
+    ///
+    /// # Errors
+    /// When the object is still there after `limit`.
+    pub async fn gone_within(&self, kind: &str, name: &str, limit: Duration) -> Result<()> {
+        wait::eventually(&format!("{kind} {name} gone"), limit, || async {
             match self.get(kind, name).await {
                 Ok(None) => Ok(()),
                 Ok(Some(object)) => Err(short(&object)),

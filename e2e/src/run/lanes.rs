@@ -47,7 +47,11 @@ impl Lanes {
 
     /// Reads `E2E_LANES`. Without that, jobs take turns on an existing cluster.
     pub(super) fn choose() -> Self {
-        let asked = read_variable("E2E_LANES").and_then(|text| text.parse::<usize>().ok());
+        let text = read_variable("E2E_LANES");
+        let asked = text.as_ref().and_then(|text| text.parse::<usize>().ok());
+        if let (Some(text), None) = (text, asked) {
+            say(format!("E2E_LANES={text} is ignored: write a whole number"));
+        }
         match asked.or(external::is_selected().then_some(1)) {
             None => Self::FOR_TWO_CORES,
             Some(lanes) => Self {

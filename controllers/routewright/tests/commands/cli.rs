@@ -420,6 +420,7 @@ async fn a_missing_right_is_named_until_it_is_given() {
 
 #[cfg(target_os = "linux")]
 #[test]
+#[cfg_attr(not(feature = "jemalloc"), ignore = "needs the feature jemalloc")]
 fn the_allocator_has_its_settings_without_any_help_of_the_build() {
     let mut version = program(None, &["version"]);
     let output = version

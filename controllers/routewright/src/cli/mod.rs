@@ -73,7 +73,7 @@ pub enum Command {
         /// The shell.
         shell: clap_complete::Shell,
     },
-    /// Print the version, and the API versions that this build knows.
+    /// Print the version, its stored format, and the API versions that this build knows.
     Version {
         /// Format of the output.
         #[arg(short, long, value_enum, default_value_t, value_name = "FORMAT")]
@@ -152,6 +152,7 @@ pub fn print_version() {
         "tyk.tyk.io: OperatorContext v1alpha1, TykOasApiDefinition v1alpha1, SecurityPolicy v1alpha1, TykSession v1alpha1"
     );
     println!("routewright.dev: AuthenticationFilter v1alpha1");
+    println!("stored format {}", version::STORED_FORMAT);
 }
 
 /// `routewright completions`: a script for a shell, from the same definitions as the commands.

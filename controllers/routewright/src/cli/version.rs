@@ -4,7 +4,10 @@ use serde_json::{Value, json};
 
 use super::failure::Failure;
 
-/// Returns the version, the platform, and the API versions of the CRDs.
+/// The format of the state that this version stores: docs/src/reference/stored-formats.md.
+pub(super) const STORED_FORMAT: u32 = 7;
+
+/// Returns the version, the stored format, the platform, and the API versions of the CRDs.
 pub(super) fn describe_build() -> Result<Value, Failure> {
     let crds = routewright_crds::all().map_err(|error| Failure::other(format!("crds: {error}")))?;
     let apis = crds.iter().flat_map(|crd| {
@@ -16,6 +19,7 @@ pub(super) fn describe_build() -> Result<Value, Failure> {
     });
     Ok(json!({
         "version": env!("CARGO_PKG_VERSION"),
+        "storedFormat": STORED_FORMAT,
         "platform": format!("{}/{}", std::env::consts::OS, std::env::consts::ARCH),
         "apis": apis.collect::<Vec<_>>(),
     }))

@@ -8,8 +8,8 @@ use schemars::JsonSchema;
 #[derive(JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct EmptyingAdditions {
-    /// With deletionPolicy Delete, deleting this object destroys all objects and unfinished uploads of the bucket. Applies
-    /// only to a bucket that this object created.
+    /// With deletionPolicy Delete, deleting this object destroys all objects and unfinished uploads of the bucket, a minute
+    /// after a Warning. Applies only to a bucket that this object created, and not while a bucketId names that bucket.
     empty_on_delete: Option<bool>,
 }
 

@@ -48,6 +48,12 @@ pub fn crd<K: CustomResourceExt>() -> Result<CustomResourceDefinition, GenerateE
     if let Some(status) = value.pointer_mut("/spec/versions/0/schema/openAPIV3Schema/properties/status") {
         add_observed_generation(status);
     }
+    // Only the controllers for Garage name an unknown field at every depth.
+    if K::api_resource().group == crate::GROUP
+        && let Some(spec) = value.pointer_mut("/spec/versions/0/schema/openAPIV3Schema/properties/spec")
+    {
+        keep_unknown_fields(spec);
+    }
     serde_json::from_value(value).map_err(fail)
 }
 
@@ -85,6 +91,21 @@ fn add_observed_generation(status: &mut Value) {
     fields.insert("observedGeneration".to_owned(), field);
     if let Some(status) = status.as_object_mut() {
         status.insert("default".to_owned(), json!({"observedGeneration": -1}));
+    }
+}
+
+/// Opens every object with declared fields. Server-side apply checks no name below an open object, so a closed object there
+/// would lose a misspelt field without an error.
+fn keep_unknown_fields(schema: &mut Value) {
+    let Some(schema) = schema.as_object_mut() else {
+        return;
+    };
+    if let Some(items) = schema.get_mut("items") {
+        keep_unknown_fields(items);
+    }
+    if let Some(Value::Object(fields)) = schema.get_mut("properties") {
+        fields.values_mut().for_each(keep_unknown_fields);
+        schema.insert("x-kubernetes-preserve-unknown-fields".to_owned(), true.into());
     }
 }
 
@@ -273,26 +294,16 @@ mod tests {
     }
 
     #[test]
-    fn what_we_use_is_closed_and_the_rest_is_open() {
+    fn no_part_of_a_spec_for_garage_drops_an_unknown_field() {
         let open = |value: &Value| value.get("x-kubernetes-preserve-unknown-fields") == Some(&json!(true));
         let bucket = schema("GarageBucket");
         let spec = &bucket["properties"]["spec"];
         let status = &bucket["properties"]["status"];
         assert!(open(spec) && open(status));
-        assert!(
-            open(&spec["properties"]["lifecycle"]) && open(&spec["properties"]["keyPermissions"]["items"])
-        );
-        let exposure = &spec["properties"]["websiteExposure"];
-        for closed in [
-            exposure,
-            &exposure["properties"]["ingress"],
-            &exposure["properties"]["gateway"],
-            &exposure["properties"]["backendRef"],
-            &exposure["properties"]["gateway"]["properties"]["parentRefs"]["items"],
-            &spec["properties"]["clusterRef"],
-        ] {
-            assert_eq!(closed["type"], "object");
-            assert!(!open(closed));
+        for kind in KINDS.into_iter().filter(|kind| kind.starts_with("Garage")) {
+            walk(&schema(kind)["properties"]["spec"], kind, &mut |path, value| {
+                assert!(value.get("properties").is_none() || open(value), "{path}");
+            });
         }
         let cluster = schema("GarageCluster");
         let spec = &cluster["properties"]["spec"];

@@ -111,6 +111,7 @@ spec:
                 required:
                 - name
                 type: object
+                x-kubernetes-preserve-unknown-fields: true
                 x-kubernetes-validations:
                 - message: "clusterRef.kubeConfigSecretRef is reserved and not supported: remove it"
                   rule: "!has(self.kubeConfigSecretRef)"
@@ -188,7 +189,8 @@ spec:
               emptyOnDelete:
                 description: >-
                   With deletionPolicy Delete, deleting this object destroys all objects and
-                  unfinished uploads of the bucket. Applies only to a bucket that this object created.
+                  unfinished uploads of the bucket, a minute after a Warning. Applies only to a bucket
+                  that this object created, and not while a bucketId names that bucket.
                 type: boolean
               globalAlias:
                 description: Global alias of the bucket; metadata.name when left out.
@@ -308,6 +310,7 @@ spec:
                     pattern: ^\+?([0-9]+|[0-9]+\.[0-9]*|\.[0-9]+)(([KMGTPE]i)|[mkMGTPE]|[eE][+-]?[0-9]+)?$
                     x-kubernetes-int-or-string: true
                 type: object
+                x-kubernetes-preserve-unknown-fields: true
               website:
                 description: Whether and how Garage serves the bucket as a website.
                 properties:
@@ -414,6 +417,7 @@ spec:
                     required:
                     - name
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   gateway:
                     description: Expose by a Gateway API HTTPRoute.
                     properties:
@@ -471,6 +475,7 @@ spec:
                                   minimum: 1
                                   type: integer
                               type: object
+                              x-kubernetes-preserve-unknown-fields: true
                             extensionRef:
                               description: >-
                                 A filter of the Gateway's controller in the bucket's namespace, such as an
@@ -495,6 +500,7 @@ spec:
                               - kind
                               - name
                               type: object
+                              x-kubernetes-preserve-unknown-fields: true
                             responseHeaderModifier:
                               description: Changes the headers of each response.
                               properties:
@@ -518,6 +524,7 @@ spec:
                                     - name
                                     - value
                                     type: object
+                                    x-kubernetes-preserve-unknown-fields: true
                                   maxItems: 16
                                   type: array
                                 remove:
@@ -547,9 +554,11 @@ spec:
                                     - name
                                     - value
                                     type: object
+                                    x-kubernetes-preserve-unknown-fields: true
                                   maxItems: 16
                                   type: array
                               type: object
+                              x-kubernetes-preserve-unknown-fields: true
                             type:
                               description: The kind of filter.
                               enum:
@@ -560,6 +569,7 @@ spec:
                           required:
                           - type
                           type: object
+                          x-kubernetes-preserve-unknown-fields: true
                         maxItems: 15
                         type: array
                         x-kubernetes-list-type: atomic
@@ -606,6 +616,7 @@ spec:
                               required:
                               - name
                               type: object
+                              x-kubernetes-preserve-unknown-fields: true
                             maxItems: 32
                             minItems: 1
                             type: array
@@ -619,6 +630,7 @@ spec:
                         required:
                         - parentRefs
                         type: object
+                        x-kubernetes-preserve-unknown-fields: true
                       labels:
                         additionalProperties:
                           type: string
@@ -662,6 +674,7 @@ spec:
                           required:
                           - name
                           type: object
+                          x-kubernetes-preserve-unknown-fields: true
                         maxItems: 32
                         minItems: 1
                         type: array
@@ -669,6 +682,7 @@ spec:
                     required:
                     - parentRefs
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   hostnames:
                     description: "Hostnames under which the website is reached. Left out: `<alias>.<webApi.rootDomain>`. An Ingress accepts only hostnames that Garage resolves to this bucket by itself; an HTTPRoute rewrites the others."
                     items:
@@ -711,6 +725,7 @@ spec:
                         maxLength: 253
                         type: string
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   private:
                     description: "Says that backendRef, with its port, is a login. Routewright then refuses a backend that leads straight to Garage. To open the website again, write `false`: leaving the field out is refused."
                     type: boolean
@@ -745,6 +760,7 @@ spec:
                     - https
                     type: string
                 type: object
+                x-kubernetes-preserve-unknown-fields: true
                 x-kubernetes-validations:
                 - message: "spec.websiteExposure: set exactly one of ingress and gateway"
                   rule: has(self.ingress) != has(self.gateway)

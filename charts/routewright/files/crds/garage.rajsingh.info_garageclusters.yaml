@@ -66,6 +66,7 @@ spec:
                     required:
                     - name
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   bindAddress:
                     description: Listen address. Its port wins over bindPort.
                     maxLength: 253
@@ -107,6 +108,7 @@ spec:
                     required:
                     - name
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   clusterRef:
                     description: >-
                       Another GarageCluster of the same namespace. Its Admin API and its token are
@@ -131,6 +133,7 @@ spec:
                     required:
                     - name
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
                     x-kubernetes-validations:
                     - message: "clusterRef.kubeConfigSecretRef is reserved and not supported: remove it"
                       rule: "!has(self.kubeConfigSecretRef)"

@@ -99,6 +99,7 @@ spec:
                       required:
                       - name
                       type: object
+                      x-kubernetes-preserve-unknown-fields: true
                     globalAlias:
                       description: >-
                         Global alias of a bucket in Garage. Allowed only in the namespace of the
@@ -140,6 +141,7 @@ spec:
                 required:
                 - name
                 type: object
+                x-kubernetes-preserve-unknown-fields: true
                 x-kubernetes-validations:
                 - message: "clusterRef.kubeConfigSecretRef is reserved and not supported: remove it"
                   rule: "!has(self.kubeConfigSecretRef)"
@@ -191,6 +193,7 @@ spec:
                     required:
                     - name
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               name:
@@ -226,6 +229,7 @@ spec:
                     maxLength: 32
                     type: string
                 type: object
+                x-kubernetes-preserve-unknown-fields: true
               secretTemplate:
                 description: Name and layout of the Secret.
                 properties:

@@ -57,7 +57,13 @@ impl Controller for BucketController {
     const NAME: &'static str = "garage-bucket";
 
     async fn plan(&self, request: &Request<Bucket>) -> Result<Plan<BucketPlan>, ReconcileError> {
-        let claimed_by = self.rivals.claimed_by(&request.object);
+        let claimed_by = match self.rivals.claimed_by(&request.object) {
+            None => self
+                .rivals
+                .find_heir(&request.object)?
+                .map(|heir| heir.to_string()),
+            holder => holder,
+        };
         let mut planned = plan(&request.object, &self.caches, claimed_by)?;
         if let (BucketPlan::Work(work), Some(keys)) = (&mut planned, &self.keys)
             && work.wanted.deletion.is_none()
@@ -95,7 +101,7 @@ impl Controller for BucketController {
         if holds_alias && report.outcome == Outcome::RequeueAfter(DRIFT) {
             report.outcome = Outcome::RequeueAfter(self.old_aliases.find_recheck(bucket));
         }
-        let report = add_steps(note_obstacle(report, bucket, &self.caches), bucket);
+        let report = add_steps(note_obstacle(report, bucket, &self.caches, &self.rivals), bucket);
         note_ignored(
             add_generation(add_records(report, bucket, self.take_reservation(bucket)), bucket),
             bucket.additions().ignored.as_deref(),

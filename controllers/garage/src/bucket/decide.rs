@@ -323,11 +323,17 @@ fn next_deleting(
         return Ok(Step::End(End::Gone));
     }
     if observed.not_empty || matches!(&observed.by_id, Lookup::Found(info) if info.objects > 0) {
+        let offer = if wanted.wants_emptying {
+            ""
+        } else {
+            "set emptyOnDelete to destroy them, "
+        };
         return Ok(Step::End(End::Stay(Refusal::new(
             RefusalReason::BucketNotEmpty,
             "spec.deletionPolicy",
-            "the bucket still holds objects and is kept; empty \
-             it, set emptyOnDelete to destroy them, or set deletionPolicy: Retain",
+            &format!(
+                "the bucket still holds objects and is kept; empty it, {offer}or set deletionPolicy: Retain"
+            ),
         ))));
     }
     if let Some(id) = recorded_id(known)? {

@@ -128,6 +128,7 @@ pub(super) fn shows_objects(bucket: &GarageBucket) -> bool {
         .and_then(|status| status.quota_usage.as_deref());
     let waits = [
         RefusalReason::BucketNotEmpty,
+        RefusalReason::EmptyingScheduled,
         RefusalReason::Emptying,
         RefusalReason::EmptyingFailed,
         RefusalReason::DeletionUnconfirmed,

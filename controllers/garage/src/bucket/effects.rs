@@ -5,7 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use kube::{Resource, ResourceExt};
 use reconcile_kit::{
-    Context, Effects, ErrorClass, Note, OwnerPatch, PerObject, ReconcileError, Request, Undone,
+    Context, Effects, ErrorClass, Note, OwnerPatch, PerObject, ReconcileError, Request, Undone, cache::Scope,
     events::EventSink, owner::OwnerWrite,
 };
 use routewright_crds::GarageBucket;
@@ -14,11 +14,12 @@ use tokio::time::Instant;
 
 use super::{
     BlockReason, BucketController, BucketPlan, BucketState, Creation, Doubt, DriveError, End, Known,
-    Recorder, RefusalReason, Usage, WantedBucket, Work,
+    Recorder, Refusal, RefusalReason, Usage, WantedBucket, Work,
     alias_binds::AliasBinds,
     doubts::Doubts,
     drive,
     emptying::{Contents, Emptier},
+    emptying_notice::Announcer,
     ownership::Rivals,
     pending_creates::PendingCreates,
     plan::is_foreign,
@@ -69,8 +70,13 @@ impl BucketEffects {
         rivals: Rivals,
         new_reservations: PerObject<String>,
     ) -> Self {
+        let events: Arc<dyn EventSink> = Arc::new(context.events::<BucketController>());
         Self {
             emptier: Emptier {
+                announcer: Announcer {
+                    events: Arc::clone(&events),
+                    watches_all_namespaces: *context.scope() == Scope::All,
+                },
                 access: Arc::clone(&access),
                 caches: caches.clone(),
                 rivals: rivals.clone(),
@@ -84,7 +90,7 @@ impl BucketEffects {
             access,
             last_access: LastAccess::default(),
             rivals,
-            events: Arc::new(context.events::<BucketController>()),
+            events,
             usage_changed: PerObject::default(),
             creates: PendingCreates::default(),
             binds: AliasBinds::default(),
@@ -128,7 +134,9 @@ impl BucketEffects {
             BucketPlan::Blocked(reason, message) => Some(BucketState::Blocked(*reason, message.clone())),
             BucketPlan::Work(work) => self.drive_bucket(request, work, owner, is_emptied).await?,
             BucketPlan::Release => {
-                if let Some(steps) = self.retentions.record(bucket).await? {
+                if let Some(message) = self.retentions.pass_on(bucket).await? {
+                    self.warn(bucket, "BucketInherited", message).await;
+                } else if let Some(steps) = self.retentions.record(bucket).await? {
                     self.warn(bucket, SITE_OFFLINE, steps).await;
                 }
                 None
@@ -360,6 +368,12 @@ impl Effects<BucketController> for BucketEffects {
         let state = self.carry_out(request, plan, owner).await?;
         if state.is_none() {
             self.doubts.note_release(&wanted);
+        }
+        // A released object gets no report, and this one would go on offering to keep its objects.
+        if self.doubts.has_ended(&wanted) && wanted.wants_emptying && request.object.finalizers().len() > 1 {
+            let detail = "the bucket and its objects are deleted; this object waits for the finalizer of another client";
+            let refusal = Refusal::new(RefusalReason::BucketDeleted, "metadata.finalizers", detail);
+            return Ok(Undone::Pending(BucketState::Kept(refusal)));
         }
         Ok(state.map_or(Undone::Released, Undone::Pending))
     }

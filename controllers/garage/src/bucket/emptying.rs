@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use super::{
     BucketPlan, DriveError, Refusal, RefusalReason,
     emptying_consent::may_empty,
+    emptying_notice::{Announcer, NOTICE},
     emptying_run::{EmptyingJob, EmptyingMemory, EmptyingRun, MemoryOf, RunEnd, name_key},
     inputs::recorded_id,
     ownership::Rivals,
@@ -40,6 +41,7 @@ pub(super) enum Contents {
 /// Empties buckets.
 pub(super) struct Emptier {
     pub access: Arc<dyn Access>,
+    pub announcer: Announcer,
     pub caches: Caches,
     pub rivals: Rivals,
     pub memory: PerObject<EmptyingMemory>,
@@ -75,15 +77,10 @@ impl Emptier {
 
     /// Returns the bucket that the deleted object may empty.
     fn find_target(&self, bucket: &Bucket, plan: &BucketPlan) -> Result<Option<BucketId>, NotReady> {
-        if matches!(plan, BucketPlan::Release) || !may_empty(bucket, &self.caches)? {
+        if matches!(plan, BucketPlan::Release) || !may_empty(bucket, &self.caches, &self.rivals)? {
             return Ok(None);
         }
-        Ok(recorded_id(bucket)
-            .and_then(BucketId::parse)
-            .filter(|id| match plan {
-                BucketPlan::Work(work) => work.known.claimed_by.is_none(),
-                _ => !self.rivals.is_named_by_another(bucket, id),
-            }))
+        Ok(recorded_id(bucket).and_then(BucketId::parse))
     }
 
     /// Does one run's share of the work for a deleted object.
@@ -98,8 +95,16 @@ impl Emptier {
             return Ok(Contents::Untouched);
         }
         let (memory, target) = (self.memory_of(bucket), self.find_target(bucket, plan)?);
-        if target.is_none() && !memory.may_have_key() {
-            return Ok(Contents::Untouched);
+        if target.is_none() {
+            // An emptying that was called off needs a new notice.
+            memory.update(|memory| memory.announced = None);
+            if !memory.may_have_key() {
+                return Ok(Contents::Untouched);
+            }
+        }
+        let announced = memory.update(|memory| memory.announced);
+        if announced.is_some_and(|since| since.elapsed() < NOTICE) {
+            return Ok(Contents::Pending(describe_notice()));
         }
         let admin = match self.connect(bucket, last_access).await {
             Ok(admin) => admin,
@@ -119,6 +124,7 @@ impl Emptier {
                     id,
                     api,
                     trusts_count,
+                    is_announced: announced.is_some(),
                 })
             }
         };
@@ -137,16 +143,20 @@ impl Emptier {
         Ok(match end {
             RunEnd::Done if job.is_some() => Contents::Emptied,
             RunEnd::Done => Contents::Untouched,
+            RunEnd::NoticeDue(info) => {
+                self.announcer
+                    .announce(bucket, self.find_cluster(bucket).as_deref(), &info)
+                    .await;
+                memory.update(|memory| memory.announced = Some(Instant::now()));
+                last_access.remember(&bucket.metadata, &admin);
+                Contents::Pending(describe_notice())
+            }
             RunEnd::ObjectsLeft => {
                 // A large bucket can outlast the memory of its cluster.
                 last_access.remember(&bucket.metadata, &admin);
                 Contents::Pending(describe_progress())
             }
-            RunEnd::KeyUnconfirmed => Contents::Pending(Refusal::new(
-                RefusalReason::CreationUnanswered,
-                FIELD,
-                "a temporary key may still appear in Garage; it is looked for once more before this object goes",
-            )),
+            RunEnd::KeyUnconfirmed => Contents::Pending(describe_late_key()),
         })
     }
 
@@ -193,6 +203,17 @@ fn judge_failure(memory: MemoryOf<'_>, plan: &BucketPlan, cause: &str) -> Conten
         "{cause}. The key {:?}, if it exists, stays in Garage and expires within an hour: delete it with `garage key delete`",
         name_key(memory.bucket)
     ))
+}
+
+fn describe_notice() -> Refusal {
+    let detail = "the deletion of the bucket's objects begins a minute after its announcement; set deletionPolicy: Retain to keep them";
+    Refusal::new(RefusalReason::EmptyingScheduled, FIELD, detail)
+}
+
+fn describe_late_key() -> Refusal {
+    let detail =
+        "a temporary key may still appear in Garage; it is looked for once more before this object goes";
+    Refusal::new(RefusalReason::CreationUnanswered, FIELD, detail)
 }
 
 fn describe_progress() -> Refusal {

@@ -9,11 +9,11 @@ use kube::ResourceExt as _;
 use reconcile_kit::{OwnerPatch, PerObject};
 use tokio::time::Instant;
 
-use super::{DriveError, pending_creates::GRACE};
+use super::{DriveError, doubts::shows_objects, pending_creates::GRACE};
 use crate::{
     admin::{
-        AdminError, AdminErrorClass, BucketId, GarageAdmin, KeyAnswer, KeyId, KeyRequest, KeySettings,
-        ObjectRequest, Permissions, S3Api, S3Bucket,
+        AdminError, AdminErrorClass, BucketId, BucketInfo, GarageAdmin, KeyAnswer, KeyId, KeyRequest,
+        KeySettings, ObjectRequest, Permissions, S3Api, S3Bucket,
     },
     facts::{
         Bucket,
@@ -43,6 +43,8 @@ pub(super) struct EmptyingMemory {
     pub api: Option<S3Api>,
     /// How often Garage has refused to delete the bucket after a run.
     pub refusals: u32,
+    /// The start of the notice.
+    pub announced: Option<Instant>,
     pub failing_since: Option<Instant>,
     /// The last deleted name. A list from the start would pass over every deleted object again.
     cursor: Option<String>,
@@ -98,6 +100,8 @@ pub(super) struct EmptyingJob {
     pub api: S3Api,
     /// A count of zero spares the key and the S3 API. Garage's count can lag behind an upload.
     pub trusts_count: bool,
+    /// The notice is over, so the run may destroy the contents.
+    pub is_announced: bool,
 }
 
 /// The calls of one run.
@@ -111,9 +115,18 @@ impl EmptyingRun<'_> {
     /// Works on the job. Without a job, only removes the keys of earlier runs.
     pub(super) async fn perform(&self, job: Option<&EmptyingJob>) -> Result<RunEnd, DriveError> {
         if let Some(job) = job
-            && !self.empty(job).await?
+            && let Some(info) = self.find_bucket(&job.id).await?
         {
-            return Ok(RunEnd::ObjectsLeft);
+            let may_have_contents = info.objects > 0
+                || info.unfinished_uploads > 0
+                || !job.trusts_count
+                || shows_objects(self.memory.bucket);
+            if may_have_contents && !job.is_announced {
+                return Ok(RunEnd::NoticeDue(Box::new(info)));
+            }
+            if !self.empty(job, &info).await? {
+                return Ok(RunEnd::ObjectsLeft);
+            }
         }
         if self.memory.may_have_key() {
             self.sweep_keys().await?;
@@ -125,12 +138,15 @@ impl EmptyingRun<'_> {
         })
     }
 
+    async fn find_bucket(&self, id: &BucketId) -> Result<Option<BucketInfo>, AdminError> {
+        match self.admin.bucket_by_id(id).await {
+            Err(error) if error.class() == AdminErrorClass::NotFound => Ok(None),
+            answer => answer.map(Some),
+        }
+    }
+
     /// Returns whether nothing is left in the bucket.
-    async fn empty(&self, job: &EmptyingJob) -> Result<bool, DriveError> {
-        let info = match self.admin.bucket_by_id(&job.id).await {
-            Err(error) if error.class() == AdminErrorClass::NotFound => return Ok(true),
-            answer => answer?,
-        };
+    async fn empty(&self, job: &EmptyingJob, info: &BucketInfo) -> Result<bool, DriveError> {
         if info.objects > 0 || !job.trusts_count {
             // A token that cannot find a lost key gets none.
             self.sweep_keys().await?;
@@ -250,8 +266,10 @@ impl EmptyingRun<'_> {
 }
 
 /// How a run ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum RunEnd {
+    /// The bucket is unchanged, because its emptying must be announced first.
+    NoticeDue(Box<BucketInfo>),
     /// The job is done, and no key is left.
     Done,
     /// The run's time is over.

@@ -47,6 +47,8 @@ pub struct WantedBucket {
     pub is_https: bool,
     /// An unsupported field, which blocks all changes.
     pub unsupported: Option<Unsupported>,
+    /// spec.emptyOnDelete
+    pub wants_emptying: bool,
     /// Set once the object is being deleted.
     pub deletion: Option<Deletion>,
 }
@@ -186,6 +188,7 @@ impl WantedBucket {
             web_root: web_root.map(str::to_owned),
             is_https: false,
             unsupported: Unsupported::of(spec),
+            wants_emptying: bucket.wants_emptying(),
             deletion,
         }
     }

@@ -15,6 +15,7 @@ mod drive;
 mod effects;
 mod emptying;
 mod emptying_consent;
+mod emptying_notice;
 mod emptying_run;
 mod hazards;
 mod inputs;

@@ -151,7 +151,8 @@ pub fn report(bucket: &GarageBucket, state: &BucketState) -> Report {
         }
         BucketState::Kept(Refusal { reason, message, .. }) => {
             let retry = match reason {
-                RefusalReason::Emptying => Duration::from_secs(1),
+                RefusalReason::EmptyingScheduled => Duration::from_secs(5),
+                RefusalReason::Emptying | RefusalReason::BucketDeleted => Duration::from_secs(1),
                 RefusalReason::BucketNotEmpty => SHORT_RETRY,
                 RefusalReason::CreationUnanswered | RefusalReason::DeletionUnconfirmed => AFTER_GRACE,
                 _ => DRIFT,

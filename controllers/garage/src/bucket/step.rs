@@ -143,10 +143,14 @@ reconcile_kit::named_enum! {
         RulesNotKept,
         /// The bucket still holds objects.
         BucketNotEmpty,
+        /// The deletion of the objects is announced, and can still be stopped.
+        EmptyingScheduled,
         /// The objects of the bucket are being deleted.
         Emptying,
         /// The objects of the bucket cannot be deleted now.
         EmptyingFailed,
+        /// The bucket and its objects are gone, and the finalizer of another client holds the object.
+        BucketDeleted,
         /// A creation was not answered, and its bucket may still appear.
         CreationUnanswered,
         /// Garage must repeat an answer before it ends the deletion.

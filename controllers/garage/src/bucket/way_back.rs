@@ -63,6 +63,23 @@ pub(super) struct Retentions {
 }
 
 impl Retentions {
+    /// Lets the heir of a released object adopt the bucket, if there is one. Returns the text of the Warning.
+    pub(super) async fn pass_on(&self, bucket: &Bucket) -> Result<Option<String>, ReconcileError> {
+        let (Some(id), Some(heir)) = (recorded_id(bucket), self.rivals.find_heir(bucket)?) else {
+            return Ok(None);
+        };
+        let own = namespace_of(&bucket.metadata);
+        if self.rivals.claimed_by(bucket).is_some() {
+            return Ok(None);
+        }
+        if namespace_of(&heir.object.metadata) == own && cluster_of(bucket).0 != own {
+            self.add_entry(bucket, id).await?;
+        }
+        Ok(Some(format!(
+            "The bucket {id} stays in Garage with its objects, because GarageBucket {heir} names it"
+        )))
+    }
+
     /// Prepares the return of a website whose object is released. Returns the text of its Warning.
     pub(super) async fn record(&self, bucket: &Bucket) -> Result<Option<String>, ReconcileError> {
         let Some(id) = find_ended_site(bucket).filter(|_| self.rivals.claimed_by(bucket).is_none()) else {

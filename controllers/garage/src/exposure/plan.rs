@@ -21,7 +21,7 @@ use super::{
     resolved::{Parent, Resolved, Via},
     selection::{Selection, WantedExposure},
     sharing::SharedHostname,
-    validate::check_namespace_limit,
+    validate::{check_namespace_limit, check_slips},
 };
 use crate::facts::{Bucket, FoundCluster, NotReady, grant, reference::build_grant_reference};
 
@@ -151,10 +151,14 @@ fn look_up_and_resolve(
         web_service: (found.filter(|_| wanted.backend.is_none()))
             .and_then(|cluster| find_web_service(bucket, cluster, exposure)),
     };
-    let mut resolved = match (
-        resolve(wanted, &inputs),
-        check_login_kept(bucket, wanted, child, exposure),
-    ) {
+    let resolved = resolve(wanted, &inputs);
+    // A cause that removes the child comes first, because this one keeps it.
+    if let Err(blocked) = check_slips(bucket)
+        && !matches!(&resolved, Err(cause) if cause.effect().child == ChildEffect::Removed)
+    {
+        return Ok(Err(blocked));
+    }
+    let mut resolved = match (resolved, check_login_kept(bucket, wanted, child, exposure)) {
         (Ok(resolved), Ok(())) => resolved,
         // Another remedy could advise a backend that opens the website.
         (Ok(_) | Err(Blocked::Invalid(_)), Err(blocked)) | (Err(blocked), _) => return Ok(Err(blocked)),

@@ -198,7 +198,8 @@ fn resolve_backend(
     let own = Shape::of(&cluster.spec).web_service(name);
     let service = own.or(web_service.map(str::to_owned)).ok_or_else(|| {
         let reason = format!(
-            "is not set, and GarageCluster {namespace}/{name} implies no Service for this website: name the backend"
+            "is not set, and GarageCluster {namespace}/{name} implies no Service for this website, or the live child has \
+             another backend, which may be a login: name the backend"
         );
         blame_bucket(bucket, "spec.websiteExposure.backendRef", reason)
     })?;

@@ -13,7 +13,7 @@ use super::{
     selection::{WantedExposure, WantedVia},
 };
 use crate::facts::{
-    cluster,
+    Bucket, cluster,
     guards::Guards,
     hostname_labels::NamespaceLimit,
     reference::{cluster_of, name_of, namespace_of, non_empty},
@@ -331,4 +331,15 @@ pub(super) fn blame_hostname_list(
             blame_bucket(bucket, &field, format!("{host} is listed twice: remove one"))
         }
     }
+}
+
+/// Fails while the spec has an unknown field that may be meant to protect the website.
+pub(super) fn check_slips(bucket: &Bucket) -> Result<(), Blocked> {
+    let Some(slips) = &bucket.additions().protection_slips else {
+        return Ok(());
+    };
+    let reason = format!(
+        "is not applied, because {slips}, and may be meant to protect the website: correct, move or remove the field"
+    );
+    Err(blame_bucket(bucket, "spec.websiteExposure", reason))
 }

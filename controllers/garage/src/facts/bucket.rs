@@ -20,7 +20,10 @@ use routewright_crds::{
 use serde::{Deserialize, Deserializer, de::DeserializeOwned};
 use serde_json::Value;
 
-use super::unknown_fields::{KnownFields, describe_problems, has_foreign_finalizer};
+use super::{
+    slips::{describe_protection_slips, describe_retention_slips},
+    unknown_fields::{KnownFields, describe_problems, has_foreign_finalizer},
+};
 
 /// The condition that exposure writes.
 pub(crate) const EXPOSED: &str = "WebsiteExposed";
@@ -68,6 +71,10 @@ pub(crate) struct Additions {
     pub shown_redirects: Vec<String>,
     /// Describes the unknown fields of the spec.
     pub ignored: Option<String>,
+    /// Describes the unknown fields that may be meant to protect the website.
+    pub protection_slips: Option<String>,
+    /// Describes the unknown fields that may be meant to keep the bucket.
+    pub retention_slips: Option<String>,
 }
 
 impl Bucket {
@@ -106,9 +113,8 @@ impl Bucket {
                 .cloned()
                 .map(Open::from)
         };
-        let spec = object
-            .get("spec")
-            .filter(|_| !has_foreign_finalizer(&typed.metadata));
+        let is_foreign = has_foreign_finalizer(&typed.metadata);
+        let spec = object.get("spec").filter(|_| !is_foreign);
         let additions = Additions {
             routing_rules: carry("/spec/website/routingRules"),
             fallback_document: carry("/spec/website/fallbackDocument"),
@@ -122,6 +128,10 @@ impl Bucket {
             shown_records: status.records.unwrap_or_default(),
             shown_redirects: shown.redirect_hostnames.unwrap_or_default(),
             ignored: spec.and_then(describe_ignored),
+            protection_slips: object
+                .get("spec")
+                .and_then(|spec| describe_protection_slips(spec, is_foreign)),
+            retention_slips: spec.and_then(describe_retention_slips),
         };
         Ok(Self {
             wants_emptying: spec.and_then(|spec| spec.get("emptyOnDelete")?.as_bool()) == Some(true),

@@ -37,6 +37,8 @@ pub(crate) const GRANTS: ApiKind =
 pub(crate) const KEYS: ApiKind = ApiKind::new(GROUP, "v1beta1", "GarageKey", "garagekeys");
 /// Name of the CRD of GarageCluster.
 const CLUSTER_CRD: &str = "garageclusters.garage.rajsingh.info";
+/// Name of the CRD of GarageBucket.
+const BUCKET_CRD: &str = "garagebuckets.garage.rajsingh.info";
 
 /// The caches that all controllers of this crate share. Nothing is started here.
 #[derive(Clone)]
@@ -58,12 +60,15 @@ pub struct Caches {
     presence: Arc<dyn PresenceSnapshot>,
     /// The CRD of GarageCluster; kept up to date by the presence of that kind.
     cluster_crd: Handle<PartialObjectMeta<CustomResourceDefinition>>,
+    /// The CRD of GarageBucket, in the same way.
+    bucket_crd: Handle<PartialObjectMeta<CustomResourceDefinition>>,
 }
 
 impl Caches {
     /// Takes the caches from the operator.
     pub fn new(context: &Context, cluster_domain: &str) -> Self {
         let cluster_crd = Selector::fields(format!("metadata.name={CLUSTER_CRD}"));
+        let bucket_crd = Selector::fields(format!("metadata.name={BUCKET_CRD}"));
         Self {
             buckets: context.cache(),
             clusters: context.cache(),
@@ -76,6 +81,7 @@ impl Caches {
             guards: Arc::default(),
             presence: Arc::new(context.presence.clone()),
             cluster_crd: context.hub.metadata(&Scope::All, &cluster_crd),
+            bucket_crd: context.hub.metadata(&Scope::All, &bucket_crd),
         }
     }
 
@@ -90,6 +96,16 @@ impl Caches {
         match self.presence.presence(kind) {
             ApiState::Unknown => Err(NotReady(kind.kind)),
             state => Ok(state == ApiState::Served),
+        }
+    }
+
+    /// Whether the CRD of GarageBucket is being deleted. Returns `None` if the operator may not read it.
+    pub(crate) fn is_bucket_crd_deleted(&self) -> Result<Option<bool>, NotReady> {
+        match self.bucket_crd.find_cluster(BUCKET_CRD) {
+            Found::Present(crd) => Ok(Some(crd.metadata.deletion_timestamp.is_some())),
+            Found::Absent => Ok(Some(true)),
+            Found::NotWatched | Found::NotPermitted(_) | Found::NotDecodable { .. } => Ok(None),
+            Found::Unknown => Err(NotReady("CustomResourceDefinition")),
         }
     }
 

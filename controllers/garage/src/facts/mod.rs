@@ -23,6 +23,7 @@ pub(crate) mod remainder;
 pub(crate) mod restore;
 pub(crate) mod retained;
 pub(crate) mod service;
+mod slips;
 pub(crate) mod triggers;
 mod unknown_fields;
 

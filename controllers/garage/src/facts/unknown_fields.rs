@@ -20,9 +20,20 @@ pub(crate) struct KnownFields(BTreeMap<String, KnownFields>);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct UnknownField {
     path: String,
+    name: String,
+    /// A name in the same object, or the path of a field elsewhere.
     nearest: String,
-    /// The nearest name is so near that this one is probably a misspelling.
+    /// A name in the same object is so near that this one is probably a misspelling.
     pub is_misspelt: bool,
+}
+
+/// An unknown field as the user wrote it.
+#[derive(Clone, Copy)]
+pub(crate) struct WrittenField<'a> {
+    /// The path of the object that holds it.
+    pub parent: &'a str,
+    pub name: &'a str,
+    pub value: &'a Value,
 }
 
 impl KnownFields {
@@ -56,9 +67,46 @@ impl KnownFields {
     }
 
     pub(crate) fn find_unknown(&self, spec: &Value) -> Vec<UnknownField> {
+        self.find_unknown_where(spec, &|_| true)
+    }
+
+    /// Finds the unknown fields that pass a test.
+    pub(crate) fn find_unknown_where(
+        &self,
+        spec: &Value,
+        counts: &dyn Fn(WrittenField<'_>) -> bool,
+    ) -> Vec<UnknownField> {
         let mut found = Vec::new();
-        self.walk(spec, "spec", &mut found);
+        self.walk(spec, "spec", counts, &mut found);
+        for field in found
+            .iter_mut()
+            .take(MOST_NAMED)
+            .filter(|field| !field.is_misspelt)
+        {
+            if let Some(place) = self.find_place(field) {
+                field.nearest = place;
+            }
+        }
         found
+    }
+
+    /// Returns the path of the nearest field elsewhere that has a similar name.
+    fn find_place(&self, field: &UnknownField) -> Option<String> {
+        let (mut places, mut pending) = (Vec::new(), vec![("spec".to_owned(), self)]);
+        while let Some((parent, known)) = pending.pop() {
+            for (name, below) in &known.0 {
+                let path = format!("{parent}.{name}");
+                if is_similar(&field.name, name) {
+                    places.push((
+                        count_edits(&field.name, name),
+                        count_edits(&field.path, &path),
+                        path.clone(),
+                    ));
+                }
+                pending.push((path, below));
+            }
+        }
+        places.into_iter().min().map(|(.., path)| path)
     }
 
     /// Finds the unknown fields of one entry of the list `spec.NAME`.
@@ -69,7 +117,7 @@ impl KnownFields {
             .get(name)
             .zip(spec.get(name).and_then(|list| list.get(index)))
         {
-            known.walk(entry, &format!("spec.{name}[{index}]"), &mut found);
+            known.walk(entry, &format!("spec.{name}[{index}]"), &|_| true, &mut found);
         }
         found
     }
@@ -80,19 +128,33 @@ impl KnownFields {
             || self.0.values().any(|below| below.resembles(name))
     }
 
-    fn walk(&self, value: &Value, path: &str, found: &mut Vec<UnknownField>) {
+    fn walk(
+        &self,
+        value: &Value,
+        path: &str,
+        counts: &dyn Fn(WrittenField<'_>) -> bool,
+        found: &mut Vec<UnknownField>,
+    ) {
         match value {
             _ if self.0.is_empty() => {}
             Value::Array(items) => {
                 for (index, item) in items.iter().enumerate().filter(|(_, item)| item.is_object()) {
-                    self.walk(item, &format!("{path}[{index}]"), found);
+                    self.walk(item, &format!("{path}[{index}]"), counts, found);
                 }
             }
             Value::Object(fields) => {
                 for (name, value) in fields {
                     match self.0.get(name) {
-                        Some(known) => known.walk(value, &format!("{path}.{name}"), found),
-                        None if found.len() < MOST_EXAMINED => found.extend(self.compare(path, name)),
+                        Some(known) => known.walk(value, &format!("{path}.{name}"), counts, found),
+                        None if found.len() < MOST_EXAMINED
+                            && counts(WrittenField {
+                                parent: path,
+                                name,
+                                value,
+                            }) =>
+                        {
+                            found.extend(self.compare(path, name));
+                        }
                         None => {}
                     }
                 }
@@ -104,14 +166,23 @@ impl KnownFields {
     /// Describes an unknown field of the object at `path`.
     pub(crate) fn compare(&self, path: &str, name: &str) -> Option<UnknownField> {
         let name: String = name.chars().take(LONGEST_NAME).collect();
-        let measure = |known: &str| strsim::osa_distance(&name.to_lowercase(), &known.to_lowercase());
-        let (distance, nearest) = self.0.keys().map(|known| (measure(known), known)).min()?;
+        let nearest = self.0.keys().min_by_key(|known| count_edits(&name, known))?;
         Some(UnknownField {
             path: format!("{path}.{}", name.escape_default()),
-            is_misspelt: distance <= (nearest.len() / 3).clamp(1, 3),
+            is_misspelt: is_similar(&name, nearest),
             nearest: nearest.clone(),
+            name,
         })
     }
+}
+
+fn count_edits(written: &str, known: &str) -> usize {
+    strsim::osa_distance(&written.to_lowercase(), &known.to_lowercase())
+}
+
+/// Whether a name is the known one, or probably a misspelling of it.
+pub(super) fn is_similar(written: &str, known: &str) -> bool {
+    written.len() <= LONGEST_NAME && count_edits(written, known) <= (known.len() / 3).clamp(1, 3)
 }
 
 /// Describes the unknown fields, and then the other problems. Returns `None` if both lists are empty.

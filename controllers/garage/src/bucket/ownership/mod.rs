@@ -4,6 +4,7 @@
 
 mod claims;
 mod rivals;
+mod successors;
 
 pub(super) use claims::retains;
 pub(crate) use rivals::Rivals;

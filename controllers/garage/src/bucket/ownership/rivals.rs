@@ -27,7 +27,7 @@ use crate::{
 /// Finds the owner of a bucket in caches and memory. Clones share both.
 #[derive(Clone)]
 pub(crate) struct Rivals {
-    facts: Arc<dyn Facts>,
+    pub(super) facts: Arc<dyn Facts>,
     buckets: Handle<Bucket>,
     claims: Claims,
     cluster_domain: Arc<str>,
@@ -55,15 +55,17 @@ impl Rivals {
             .choose_heir(bucket, |has_left| self.holder(bucket, has_left))
     }
 
+    /// Lists the other objects that record or want one of this object's ids, in whichever Garage.
+    pub(super) fn list_claimants(&self, bucket: &GarageBucket) -> Vec<Arc<Bucket>> {
+        let (store, keys) = (self.buckets.store(), self.claims.find_others(bucket));
+        keys.iter()
+            .filter_map(|(namespace, name)| store.get(namespace, name))
+            .collect()
+    }
+
     fn holder(&self, bucket: &GarageBucket, has_left: &dyn Fn(&GarageBucket) -> bool) -> Option<String> {
-        let store = self.buckets.store();
-        let others: Vec<Arc<Bucket>> = self
-            .claims
-            .find_others(bucket)
-            .into_iter()
-            .filter_map(|(namespace, name)| store.get(&namespace, &name))
-            .filter(|other| !has_left(other) && self.is_same_garage(bucket, other))
-            .collect();
+        let mut others = self.list_claimants(bucket);
+        others.retain(|other| !has_left(other) && self.is_same_garage(bucket, other));
         holder(bucket, &others).map(|o| format!("{}/{}", o.namespace().unwrap_or_default(), o.name_any()))
     }
 
@@ -182,7 +184,7 @@ impl Rivals {
     }
 
     /// Returns the Admin API of a cluster, if the cluster's verification reaches `enough`.
-    fn locate_garage(
+    pub(super) fn locate_garage(
         &self,
         (namespace, name): (&str, &str),
         enough: Verification,
@@ -216,7 +218,7 @@ fn is_acting_owner(bucket: &GarageBucket) -> bool {
 
 /// The evidence that a cluster may use the address in its spec.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Verification {
+pub(super) enum Verification {
     /// Its Admin API refuses the token at that address, or the cluster has no token.
     Refuted,
     /// The Admin API has not answered since the spec changed, or does not answer now.

@@ -22,7 +22,7 @@ async fn serve_privately(exposure: Value) -> Story {
     story
 }
 
-fn list_children(story: &Story) -> Vec<Value> {
+pub(super) fn list_children(story: &Story) -> Vec<Value> {
     ["Ingress", "HTTPRoute"]
         .map(|kind| story.server.list(kind, "web"))
         .concat()

@@ -22,5 +22,6 @@ mod outages;
 mod presence;
 mod redirects;
 mod routes;
+mod slips;
 mod switches;
 mod tenants;

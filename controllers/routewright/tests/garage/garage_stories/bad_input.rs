@@ -509,6 +509,9 @@ async fn bucket_with(fault: &str) -> (World, Story) {
                 story.settle().await;
             }
             delete(&story);
+            if !fault.ends_with("no URL") {
+                tokio::time::sleep(Duration::from_secs(super::emptying::NOTICE + 5)).await;
+            }
         }
         _ => {}
     }

@@ -11,6 +11,8 @@ use super::{adoption::grant, world::*};
 use crate::support::*;
 
 const OBJECTS: u64 = 300;
+/// The seconds from the announcement to the emptying.
+pub(super) const NOTICE: u64 = 60;
 
 pub(super) fn preview() -> Value {
     blog_with(json!({"emptyOnDelete": true}))
@@ -25,21 +27,21 @@ pub(super) async fn fill(world: &World) -> BucketId {
     id
 }
 
-async fn begin(object: Value) -> (World, Story, BucketId) {
+pub(super) async fn begin(object: Value) -> (World, Story, BucketId) {
     let world = World::new();
     let story = world.ready(object).await;
     let id = fill(&world).await;
     (world, story, id)
 }
 
-async fn assert_nothing_left(world: &World, story: &Story, id: &BucketId) {
+pub(super) async fn assert_nothing_left(world: &World, story: &Story, id: &BucketId) {
     gone(story).await;
     assert_eq!(world.garage.all_buckets(), []);
     assert_eq!(world.garage.all_keys(), []);
     assert_eq!(world.garage.count_uploads(id), 0);
 }
 
-async fn assert_untouched(world: &World, story: &mut Story) {
+pub(super) async fn assert_untouched(world: &World, story: &mut Story) {
     after(story, 200).await;
     let bucket = world.only().await;
     assert_eq!((bucket.objects, bucket.unfinished_uploads), (OBJECTS, 1));
@@ -56,7 +58,7 @@ async fn a_crash_at_any_call_of_an_emptying_leaves_no_bucket_upload_or_key() {
         .iter()
         .position(|call| call == "DeleteBucket")
         .unwrap();
-    assert_eq!(calls, 12);
+    assert_eq!(calls, 13);
     for call in 0..=calls {
         for death in [Death::Before, Death::After] {
             let (world, mut story, id) = begin(preview()).await;
@@ -71,6 +73,7 @@ async fn a_crash_at_any_call_of_an_emptying_leaves_no_bucket_upload_or_key() {
 
 /// Waits for the death of the operator.
 async fn crash(story: &mut Story) {
+    after(story, NOTICE).await;
     eventually(&story.server, "the crash", || {
         story.server.is_killed().then_some(())
     })
@@ -87,7 +90,7 @@ async fn a_user_who_stops_an_emptying_keeps_the_rest_and_no_key_even_a_late_one(
     ] {
         // Given a process that died after it had created the key
         let (world, mut story, _) = begin(preview()).await;
-        world.die_at(2, Death::After);
+        world.die_at(3, Death::After);
         delete(&story);
         crash(&mut story).await;
         let late = KeyRequest::Create(world.garage.all_keys()[0].settings());
@@ -128,9 +131,9 @@ async fn without_the_field_or_with_retain_a_bucket_keeps_every_object() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_field_ends_a_deletion_that_waits_also_after_a_replace_and_a_pin() {
+async fn the_field_ends_a_deletion_that_waits_also_after_a_replace() {
     let (world, mut story, id) = begin(blog()).await;
-    story.server.update(blog_with(json!({"bucketId": id.as_str()})));
+    story.server.update(blog());
     story.settle().await;
     delete(&story);
     assert_untouched(&world, &mut story).await;
@@ -187,7 +190,7 @@ async fn a_tenant_that_has_lost_its_grant_destroys_nothing() {
     story.server.delete("GarageBucket", "storage", "blog");
     assert_untouched(&world, &mut story).await;
     put(&story.server, plain);
-    story.settle().await;
+    after(&mut story, NOTICE + 10).await;
     assert_eq!(world.garage.all_buckets(), []);
 }
 
@@ -204,7 +207,7 @@ async fn a_refused_call_is_named_and_no_key_waits_with_the_deletion() {
         let (world, mut story, id) = begin(preview()).await;
         world.lacks(&[call]);
         delete(&story);
-        after(&mut story, 20).await;
+        after(&mut story, NOTICE + 20).await;
         let says = ready(&story);
         assert!(
             says.starts_with("False/EmptyingFailed") && says.contains(call.as_str()),
@@ -259,6 +262,7 @@ async fn a_preview_is_emptied_after_its_namespace_has_lost_cluster_and_token() {
         .fail(Call::CreateKey, Fault::AfterEffect(AdminErrorClass::Timeout));
     delete(&story);
     assert_nothing_left(&world, &story, &id).await;
+    assert!(events(&story, "default", "EmptyingAnnounced")[0].contains(id.as_str()));
 }
 
 #[tokio::test(start_paused = true)]
@@ -274,4 +278,70 @@ async fn a_run_waits_for_a_node_that_lacks_its_new_key() {
     delete(&story);
     assert_nothing_left(&world, &story, &id).await;
     assert_eq!(events(&story, "web", "EmptyingFailed"), NOTHING);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_emptying_is_announced_and_retain_saves_every_object_for_a_minute() {
+    let (world, mut story, id) = begin(preview()).await;
+    delete(&story);
+    tokio::time::sleep(std::time::Duration::from_secs(NOTICE - 1)).await;
+    assert!(
+        ready(&story).starts_with("False/EmptyingScheduled"),
+        "{}",
+        ready(&story)
+    );
+    assert_eq!(world.calls(), ["GetBucketInfo"]);
+    story.edit(json!({"spec": {"deletionPolicy": "Retain"}}));
+    assert!(
+        story
+            .settle()
+            .await
+            .contains(&"EVENT Warning EmptyingAnnounced".to_owned())
+    );
+    let warnings = events(&story, "web", "EmptyingAnnounced");
+    let facts = format!("300 objects and 1 unfinished uploads of bucket {id} (alias blog)");
+    assert!(
+        warnings.len() == 1 && warnings[0].contains(&facts),
+        "{warnings:?}"
+    );
+    gone(&story).await;
+    assert_untouched(&world, &mut story).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn neither_an_outage_nor_an_earlier_announcement_shortens_the_notice() {
+    for is_outage in [true, false] {
+        let (world, mut story, id) = begin(preview()).await;
+        delete(&story);
+        after(&mut story, 30).await;
+        if is_outage {
+            story.stop().await;
+            after(&mut story, 200).await;
+            story.restart(&flags()).await;
+        } else {
+            story.edit(json!({"spec": {"emptyOnDelete": false}}));
+            after(&mut story, 200).await;
+            story.edit(json!({"spec": {"emptyOnDelete": true}}));
+        }
+        after(&mut story, NOTICE - 15).await;
+        assert_eq!(world.only().await.objects, OBJECTS);
+        assert_eq!(events(&story, "web", "EmptyingAnnounced").len(), 2);
+        assert_nothing_left(&world, &story, &id).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_object_that_another_finalizer_holds_says_that_its_bucket_is_gone() {
+    let (mut object, finalizers) = (preview(), json!(["example.org/hold"]));
+    object["metadata"]["finalizers"] = finalizers.clone();
+    let (world, mut story, _) = begin(object).await;
+    delete(&story);
+    after(&mut story, NOTICE + 20).await;
+    assert_eq!(world.garage.all_buckets(), []);
+    assert!(
+        ready(&story).starts_with("False/BucketDeleted"),
+        "{}",
+        ready(&story)
+    );
+    assert_eq!(story.bucket()["metadata"]["finalizers"], finalizers);
 }

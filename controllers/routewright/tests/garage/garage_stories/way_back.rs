@@ -6,9 +6,9 @@ use serde_json::{Value, json};
 use super::{adoption::grant, emptying::fill, world::*};
 use crate::support::*;
 
-const TENANT: &str = "storage";
+pub(super) const TENANT: &str = "storage";
 
-fn build_site(namespace: &str, id: Option<&str>, policy: &str) -> Value {
+pub(super) fn build_site(namespace: &str, id: Option<&str>, policy: &str) -> Value {
     let mut site = blog_with(json!({"deletionPolicy": policy, "websiteExposure": by_route()}));
     site["metadata"]["namespace"] = json!(namespace);
     site["spec"]["clusterRef"]["namespace"] = json!("web");

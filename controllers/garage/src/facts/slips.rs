@@ -1,0 +1,56 @@
+//! Finds the unknown fields of a GarageBucket that may be meant to protect its website or its objects. Pure.
+
+use std::sync::LazyLock;
+
+use routewright_crds::GarageBucket;
+use serde_json::Value;
+
+use super::unknown_fields::{KnownFields, WrittenField, describe_problems, is_similar};
+
+const PROTECTION: [&str; 4] = ["private", "backendRef", "filters", "extensionRef"];
+const RETENTION: [&str; 3] = ["deletionPolicy", "emptyOnDelete", "retain"];
+
+static KNOWN: LazyLock<KnownFields> = LazyLock::new(|| {
+    KnownFields::of::<GarageBucket>().declare(&["keyPermissions", "keyRef"], &["name", "namespace"])
+});
+
+/// Describes the unknown fields that forbid publishing the website.
+///
+/// Inside the exposure every name counts, because a class, a listener or an annotation can limit the visitors too. That does
+/// not hold for the object of another operator, whose CRD may have more fields.
+pub(super) fn describe_protection_slips(spec: &Value, is_foreign: bool) -> Option<String> {
+    spec.get("websiteExposure")?;
+    let slips = KNOWN.find_unknown_where(spec, &|field| {
+        (!is_foreign && field.parent.starts_with("spec.websiteExposure")) || resembles_any(field, &PROTECTION)
+    });
+    describe_problems(&slips, Vec::new())
+}
+
+/// Describes the unknown fields that forbid emptying the bucket.
+pub(super) fn describe_retention_slips(spec: &Value) -> Option<String> {
+    spec.get("emptyOnDelete")?;
+    let slips = KNOWN.find_unknown_where(spec, &|field| {
+        resembles_any(field, &RETENTION)
+            || field
+                .value
+                .as_str()
+                .is_some_and(|text| text.eq_ignore_ascii_case("Retain"))
+    });
+    describe_problems(&slips, Vec::new())
+}
+
+fn resembles_any(field: WrittenField<'_>, names: &[&str]) -> bool {
+    names
+        .iter()
+        .any(|name| is_similar(field.name, name) || has_field(field.value, name))
+}
+
+fn has_field(value: &Value, name: &str) -> bool {
+    match value {
+        Value::Object(fields) => {
+            fields.contains_key(name) || fields.values().any(|below| has_field(below, name))
+        }
+        Value::Array(items) => items.iter().any(|item| has_field(item, name)),
+        _ => false,
+    }
+}

@@ -8,20 +8,21 @@ use serde_json::Value;
 use super::unknown_fields::{KnownFields, WrittenField, describe_problems, is_similar};
 
 const PROTECTION: [&str; 4] = ["private", "backendRef", "filters", "extensionRef"];
+/// Parts of the names that a user may guess for a limit on the visitors.
+const HINTS: [&str; 9] = [
+    "auth", "backend", "class", "filter", "login", "password", "private", "protect", "public",
+];
 const RETENTION: [&str; 3] = ["deletionPolicy", "emptyOnDelete", "retain"];
 
 static KNOWN: LazyLock<KnownFields> = LazyLock::new(|| {
     KnownFields::of::<GarageBucket>().declare(&["keyPermissions", "keyRef"], &["name", "namespace"])
 });
 
-/// Describes the unknown fields that forbid publishing the website.
-///
-/// Inside the exposure every name counts, because a class, a listener or an annotation can limit the visitors too. That does
-/// not hold for the object of another operator, whose CRD may have more fields.
+/// Describes the unknown fields that forbid publishing the website. The CRD of a foreign object may have more fields.
 pub(super) fn describe_protection_slips(spec: &Value, is_foreign: bool) -> Option<String> {
     spec.get("websiteExposure")?;
     let slips = KNOWN.find_unknown_where(spec, &|field| {
-        (!is_foreign && field.parent.starts_with("spec.websiteExposure")) || resembles_any(field, &PROTECTION)
+        (!is_foreign && is_slip_in_exposure(field)) || resembles_any(field, &PROTECTION)
     });
     describe_problems(&slips, Vec::new())
 }
@@ -37,6 +38,17 @@ pub(super) fn describe_retention_slips(spec: &Value) -> Option<String> {
                 .is_some_and(|text| text.eq_ignore_ascii_case("Retain"))
     });
     describe_problems(&slips, Vec::new())
+}
+
+/// Every field of the exposure counts, because a class, a listener or an annotation can limit the visitors too. An unrelated
+/// name may belong to a newer CRD.
+fn is_slip_in_exposure(field: WrittenField<'_>) -> bool {
+    let name = field.name.to_lowercase();
+    field.parent.starts_with("spec.websiteExposure")
+        && (HINTS.iter().any(|hint| name.contains(hint))
+            || KNOWN
+                .find_below("websiteExposure")
+                .is_some_and(|known| known.resembles(&name)))
 }
 
 fn resembles_any(field: WrittenField<'_>, names: &[&str]) -> bool {

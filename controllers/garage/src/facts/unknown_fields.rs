@@ -54,6 +54,10 @@ impl KnownFields {
         )
     }
 
+    pub(super) fn find_below(&self, name: &str) -> Option<&Self> {
+        self.0.get(name)
+    }
+
     /// Replaces the fields below `path`.
     pub(crate) fn declare(mut self, path: &[&str], names: &[&str]) -> Self {
         let below = path
@@ -124,8 +128,9 @@ impl KnownFields {
 
     /// Whether a field at any depth has this name or a similar one.
     pub(crate) fn resembles(&self, name: &str) -> bool {
-        self.compare("", name).is_some_and(|field| field.is_misspelt)
-            || self.0.values().any(|below| below.resembles(name))
+        self.0
+            .iter()
+            .any(|(known, below)| is_similar(name, known) || below.resembles(name))
     }
 
     fn walk(
@@ -182,7 +187,8 @@ fn count_edits(written: &str, known: &str) -> usize {
 
 /// Whether a name is the known one, or probably a misspelling of it.
 pub(super) fn is_similar(written: &str, known: &str) -> bool {
-    written.len() <= LONGEST_NAME && count_edits(written, known) <= (known.len() / 3).clamp(1, 3)
+    let most = (known.len() / 3).clamp(1, 3);
+    written.chars().count().abs_diff(known.len()) <= most && count_edits(written, known) <= most
 }
 
 /// Describes the unknown fields, and then the other problems. Returns `None` if both lists are empty.

@@ -111,9 +111,10 @@ async fn a_new_schema_replaces_cached_objects_of_the_same_version() {
     // When a new schema changes what the API server returns, but not the resourceVersion
     let name = "garagebuckets.garage.rajsingh.info";
     let mut spec = story.server.get("CustomResourceDefinition", "", name).unwrap()["spec"].clone();
-    let fields = "/versions/0/schema/openAPIV3Schema/properties/spec/properties/websiteExposure/properties";
-    spec.pointer_mut(fields)
-        .unwrap()
+    let place = "/versions/0/schema/openAPIV3Schema/properties/spec/properties/websiteExposure";
+    let exposure = spec.pointer_mut(place).unwrap().as_object_mut().unwrap();
+    exposure.remove("x-kubernetes-preserve-unknown-fields");
+    exposure["properties"]
         .as_object_mut()
         .unwrap()
         .remove("hostnames");

@@ -56,7 +56,7 @@ async fn a_new_site_stays_offline_until_its_slip_is_gone() {
         assert_named(&story, path);
         assert_eq!(list_children(&story).len(), 0, "{path}");
         story.edit(with_field(
-            json!({"spec": {"description": "a remark"}}),
+            json!({"spec": {"description": "a remark", "websiteExposure": {"ofTheNext": {"mode": "x"}}}}),
             path,
             Value::Null,
         ));

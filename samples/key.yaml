@@ -19,5 +19,8 @@ spec:
     secretAccessKeyKey: AWS_SECRET_ACCESS_KEY
     endpointKey: AWS_ENDPOINT_URL
     regionKey: AWS_REGION
+    # boto3 reads only this name. The value is s3Api.region of the GarageCluster.
+    additionalData:
+      AWS_DEFAULT_REGION: garage
   # For a new key every 30 days:
   # rotation: {every: 30d, overlap: 24h}

@@ -401,6 +401,19 @@ async fn a_key_is_rotated_by_period_and_on_request_and_the_old_one_lasts_for_the
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_rotation_keeps_the_entry_of_another_client() {
+    let mut keys = Keys::with([key(json!({}))]).await;
+    let first = keys.published("web");
+    let entry = json!({"data": {"RESTIC_PASSWORD": k8s_openapi::ByteString(b"kept".to_vec())}});
+    keys.story.server.edit("Secret", "web", "app", entry);
+    keys.edit("web", rotation_request("1")).await;
+    after(&mut keys.story, 10).await;
+    assert_ne!(keys.published("web"), first);
+    let live = keys.story.server.get("Secret", "web", "app").unwrap();
+    assert_eq!(read_entry(&live, "RESTIC_PASSWORD").unwrap(), "kept");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_rotation_waits_for_the_first_secret() {
     let mut spec = entries(json!({"bucketRef": {"name": "none"}, "read": true}));
     spec["rotation"] = json!({"overlap": "0s"});

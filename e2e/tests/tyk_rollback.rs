@@ -69,8 +69,7 @@ async fn go_back_and_forth(name: &'static str, cluster: &'static str, source: Op
         site.set_certificate(&made).await?;
         let address = publish(&site).await?;
         let visitor = Visitor::new(cluster, address, [80, 443], &[&made.cert.pem()])?;
-        // With the documents of the last release, any reload can fail a mirrored request.
-        let hosts = Hosts::publish(&site, address, source.is_none()).await?;
+        let hosts = Hosts::publish(&site, address).await?;
         // When the release is upgraded, rolled back and upgraded again, then no request fails and no API is left behind
         site.values["logLevel"] = json!("debug");
         let upgrade = async |step: &str| {

@@ -13,7 +13,7 @@ use crate::base::error::{Error, IoContext, Result};
 use crate::base::sh::{self, say};
 
 /// The tag or commit of the last release. It also names that release's records in `e2e/tests/upgrade/records`.
-pub const LAST_RELEASE: &str = "7408a278";
+pub const LAST_RELEASE: &str = "3f323397";
 
 /// The operator and the chart of a release.
 #[derive(Debug, Clone)]

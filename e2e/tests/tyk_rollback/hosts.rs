@@ -108,13 +108,11 @@ pub(super) struct Hosts {
     address: IpAddr,
     key: String,
     browser: Browser,
-    /// Whether the mirrored rule gets requests during a step too.
-    visits_mirror: bool,
 }
 
 impl Hosts {
     /// Creates the routes, and waits until they serve. Each of the first three hosts then has one paused route.
-    pub(super) async fn publish(site: &Site, address: IpAddr, visits_mirror: bool) -> Result<Self> {
+    pub(super) async fn publish(site: &Site, address: IpAddr) -> Result<Self> {
         let certificate = issue_certificate(site).await?;
         let listeners = json!([plain(80), secure(), build_listener()]);
         site.stage.apply(gateway("public", listeners)).await?;
@@ -129,7 +127,6 @@ impl Hosts {
             cluster: site.cluster,
             address,
             browser: Browser::new(site, address, &certificate, (0..REDIRECTING).map(name_site))?,
-            visits_mirror,
             key: site
                 .stage
                 .until("a key", "Secret", "admin-tyk-key", read_key)
@@ -174,7 +171,7 @@ impl Hosts {
 
     async fn visit_scripted(&self, n: usize) -> Vec<Result<(), String>> {
         let (browser, host, site) = (&self.browser, name_host(n), name_site(n));
-        if n == MIRRORING && self.visits_mirror {
+        if n == MIRRORING {
             let request = browser.build_plain(Method::GET, &host, "/v1/x");
             return vec![expect_answer(request, 200, "\"/v1/x\"").await];
         }

@@ -31,7 +31,7 @@ async fn the_operator_keeps_what_every_released_version_stored() {
             // The records share their names and the cluster's id, so they take turns.
             let names = record::list_names();
             assert!(
-                names.len() >= 12 && names.contains(LAST_RELEASE),
+                names.len() >= 15 && names.contains(LAST_RELEASE),
                 "a released record is missing: {names:?}"
             );
             let start = std::env::var("REPLAY").unwrap_or_default();

@@ -98,6 +98,9 @@ async fn create_objects(site: &Site, values: &Value) -> Result<()> {
         if sh::run(sh::command(operator::binary()?, ["crds"]))?.contains("redirectHostnames") {
             create_site(site).await?;
         }
+        if sh::run(sh::command(operator::binary()?, ["crds"]))?.contains("emptyOnDelete") {
+            apply("login.yaml")?;
+        }
     }
     if values["tyk"].get("sessions").is_some() {
         apply("access.yaml")?;

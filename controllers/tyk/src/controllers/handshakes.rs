@@ -19,6 +19,11 @@ const HANDOVER: Duration = Duration::from_secs(10);
 /// A certificate that expires later needs no timer yet. The limit keeps the timer within the range of the queue.
 const LONGEST_TIMER: Duration = Duration::from_secs(400 * 24 * 3600);
 
+/// The part of a listener's message that marks an expired certificate.
+pub const CERTIFICATE_EXPIRED: &str = "expired at";
+/// The part of a listener's message that marks a kind of key that Tyk cannot serve.
+pub const KEY_UNSUPPORTED: &str = "has an Ed25519 key, which Tyk cannot serve; issue it with RSA or ECDSA";
+
 /// A certificate that Tyk does not serve for a Gateway.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct CertificateFault {
@@ -170,11 +175,13 @@ fn find_fault(
     for used in certificates {
         let subject = format!("the certificate of Secret {}", used.secret);
         if let Some(end) = used.certificate.expires.filter(|end| *end < now) {
-            return refuse("Invalid", format!("{subject} expired at {end}; renew it"));
+            return refuse(
+                "Invalid",
+                format!("{subject} {CERTIFICATE_EXPIRED} {end}; renew it"),
+            );
         }
         if used.certificate.is_ed25519 {
-            let why = "has an Ed25519 key, which Tyk cannot serve; issue it with RSA or ECDSA";
-            return refuse("Invalid", format!("{subject} {why}"));
+            return refuse("Invalid", format!("{subject} {KEY_UNSUPPORTED}"));
         }
         if let Some(fault) = faults.iter().find(|fault| fault.used == *used) {
             return refuse("Pending", format!("Tyk does not have {subject}: {}", fault.why));

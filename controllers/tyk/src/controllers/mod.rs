@@ -40,5 +40,6 @@ mod tyk_access;
 mod tyk_finder;
 mod wiring;
 
+pub use handshakes::{CERTIFICATE_EXPIRED, KEY_UNSUPPORTED};
 pub use tyk_access::{NewReach, Reach, build_leader_reach, build_reach, connect_by_http};
 pub use wiring::{DEFINITIONS_FEATURE, FEATURE, INDEX, Options, register};

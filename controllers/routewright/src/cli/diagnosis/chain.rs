@@ -28,6 +28,8 @@ pub(super) struct Chain<'a> {
     pub(super) links: Vec<Link>,
     /// The request that the user asks about. Without one, the probe sends a request that the object matches.
     pub(super) request: Option<Request>,
+    /// Whether the user gave the scheme of that request.
+    pub(super) has_scheme: bool,
     /// The Gateways on the way, including those that do not exist.
     pub(super) gateways: BTreeSet<Key>,
     /// The findings about an operator that no link waits for. They come last, so that they hide no other next step.
@@ -41,10 +43,16 @@ impl<'a> Chain<'a> {
             snapshot,
             links: Vec::new(),
             request: None,
+            has_scheme: false,
             gateways: BTreeSet::new(),
             upkeep: Vec::new(),
             allows_probes,
         }
+    }
+
+    /// Returns the request if it is a whole URL. Only the listener of that URL then counts.
+    pub(super) fn find_url(&self) -> Option<&Request> {
+        self.request.as_ref().filter(|_| self.has_scheme)
     }
 
     /// Adds links, except those that another path has added: two parents can share a Gateway.

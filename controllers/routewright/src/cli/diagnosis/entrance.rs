@@ -14,6 +14,8 @@ pub(super) struct Entrance<'a> {
     pub(super) gateway: &'a Value,
     /// The specs of the selected listeners that work.
     pub(super) listeners: Vec<&'a Value>,
+    /// The specs of the selected listeners that the chain reports as broken.
+    pub(super) broken: Vec<&'a Value>,
     /// The GatewayClass, if the user may see it.
     pub(super) class: Option<&'a Value>,
 }
@@ -35,11 +37,37 @@ pub(super) fn prefer<T>(items: &mut Vec<T>, is_better: impl Fn(&T) -> bool) {
     }
 }
 
+/// Lists the listeners of a Gateway or ListenerSet that can take the request, each with the rank of its hostname.
+pub(super) fn list_listeners<'a>(owner: &'a Value, request: &Request) -> Vec<(&'a Value, usize)> {
+    let has_scheme = |listener: &&Value| match &request.scheme {
+        Some(scheme) => read_scheme(listener) == *scheme,
+        None => matches!(listener.text("protocol"), "HTTP" | "HTTPS"),
+    };
+    let listeners = owner.items("spec.listeners").iter().filter(has_scheme);
+    let mut found: Vec<_> = listeners
+        .filter_map(|listener| Some((listener, request.rank_host(listener.text("hostname"))?)))
+        .collect();
+    // A load balancer or a forwarded port may stand in front, so another port counts if no listener has this one.
+    prefer(&mut found, |(listener, _)| {
+        listener.at("port").as_i64() == request.port
+    });
+    found
+}
+
 /// Returns the hosts that a listener shares with a hostname. An empty hostname means every host.
 fn narrow_hostname<'a>(listener: &'a Value, hostname: &'a str) -> Option<&'a str> {
     match (listener.text("hostname"), hostname) {
         ("", only) | (only, "") => Some(only),
         (own, _) => intersect_hosts(hostname, own),
+    }
+}
+
+/// Lists the host of the request, or else the hostnames of the route.
+fn list_visited_hostnames<'a>(route: &'a Value, request: Option<&'a Request>) -> Vec<&'a str> {
+    match (request, route.items("spec.hostnames")) {
+        (Some(request), _) => vec![&request.host],
+        (None, []) => vec![""],
+        (None, names) => names.iter().filter_map(Value::as_str).collect(),
     }
 }
 
@@ -59,9 +87,41 @@ fn choose_path(route: &Value) -> Option<&str> {
 }
 
 impl<'a> Entrance<'a> {
-    /// Whether a working listener covers a hostname, with a scheme if one is given.
+    /// Begins the entrance of a Gateway or ListenerSet, before any of its listeners is judged.
+    pub(super) fn new(owner: &'a Value) -> Self {
+        Self {
+            owner,
+            gateway: Default::default(),
+            listeners: Vec::new(),
+            broken: Vec::new(),
+            class: None,
+        }
+    }
+
+    /// Whether a listener would get requests for a hostname. On one port, the closest hostname takes them.
+    fn takes_hostname(&self, listener: &Value, hostname: &str) -> bool {
+        let shared = narrow_hostname(listener, hostname).zip(listener.at("port").as_i64());
+        let closest = shared.and_then(|(hostname, port)| self.find_closest(hostname, port));
+        closest.is_some_and(|closest| closest.text("hostname") == listener.text("hostname"))
+    }
+
+    /// Whether a URL arrives at a listener.
+    pub(super) fn takes_url(&self, listener: &Value, url: &Request) -> bool {
+        let mut possible = list_listeners(self.owner, url).into_iter();
+        possible.any(|(one, _)| one == listener) && self.takes_hostname(listener, &url.host)
+    }
+
+    /// Whether a listener would get requests for a route; only those for one host if a request is given.
+    pub(super) fn takes_route(&self, listener: &Value, route: &Value, request: Option<&Request>) -> bool {
+        let mut hostnames = list_visited_hostnames(route, request).into_iter();
+        self.has_routes(listener)
+            && self.may_admit(listener, route)
+            && hostnames.any(|hostname| self.takes_hostname(listener, hostname))
+    }
+
+    /// Whether a working or broken listener covers a hostname, with a scheme if one is given.
     pub(super) fn covers_hostname(&self, hostname: &str, scheme: Option<&str>) -> bool {
-        self.listeners.iter().any(|listener| {
+        self.listeners.iter().chain(&self.broken).any(|listener| {
             narrow_hostname(listener, hostname).is_some()
                 && scheme.is_none_or(|scheme| read_scheme(listener) == scheme)
         })
@@ -95,15 +155,10 @@ impl<'a> Entrance<'a> {
         prefer(&mut listeners, |listener| {
             self.has_routes(listener) && self.may_admit(listener, route)
         });
-        let hostnames: Vec<&str> = match (request, route.items("spec.hostnames")) {
-            (Some(request), _) => vec![&request.host],
-            (None, []) => vec![""],
-            (None, names) => names.iter().filter_map(Value::as_str).collect(),
-        };
         let target = request.map_or_else(|| choose_path(route), |request| Some(&request.target));
         let target = target.filter(|_| route.text("kind") != "GRPCRoute");
         let mut visits = Vec::new();
-        for hostname in hostnames {
+        for hostname in list_visited_hostnames(route, request) {
             for visit in listeners
                 .iter()
                 .filter_map(|one| self.plan_visit(one, hostname, target))
@@ -130,13 +185,17 @@ impl<'a> Entrance<'a> {
         })
     }
 
-    /// Lists the Secrets of the listener that names a hostname most closely, because that listener takes the handshake.
-    fn list_secrets(&self, hostname: &str, port: i64) -> Vec<Key> {
+    /// Finds the listener of a port that names a hostname most closely.
+    fn find_closest(&self, hostname: &str, port: i64) -> Option<&'a Value> {
         let listeners = self.owner.items("spec.listeners").iter();
         let covering = listeners
             .filter(|one| *one.at("port") == port && narrow_hostname(one, hostname) == Some(hostname));
-        let closest =
-            covering.max_by_key(|one| (one.text("hostname") == hostname, one.text("hostname").len()));
+        covering.max_by_key(|one| (one.text("hostname") == hostname, one.text("hostname").len()))
+    }
+
+    /// Lists the Secrets of the listener that takes the handshake.
+    fn list_secrets(&self, hostname: &str, port: i64) -> Vec<Key> {
+        let closest = self.find_closest(hostname, port);
         let references = closest.unwrap_or_default().items("tls.certificateRefs").iter();
         references
             .filter(|reference| reference.text_or("kind", "Secret") == "Secret")
@@ -164,10 +223,9 @@ mod tests {
     fn plan(listeners: Value, route: Value) -> Vec<String> {
         let gateway = json!({"metadata": {"namespace": "a"}, "spec": {"listeners": listeners}, "status": {"addresses": [{"value": "10.0.0.1"}]}});
         let entrance = Entrance {
-            owner: &gateway,
             gateway: &gateway,
             listeners: gateway.items("spec.listeners").iter().collect(),
-            class: None,
+            ..Entrance::new(&gateway)
         };
         let describe = |visit: Visit<'_>| {
             let secrets: String = visit.secrets.iter().map(|key| format!(" {key}")).collect();

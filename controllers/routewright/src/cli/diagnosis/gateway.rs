@@ -1,11 +1,11 @@
-//! Walks from a Gateway to Tyk: Gateway, listeners, GatewayClass, OperatorContext, Pods. Knows routes only by their parentRef.
+//! Walks from a Gateway to Tyk: Gateway, listeners, GatewayClass, OperatorContext, Pods. Judges no route.
 
 use routewright_tyk::objects::{Key, TYK_GROUP};
 use serde_json::Value;
 
 use super::{
     chain::{Chain, build_reference_grant},
-    conditions::{explain_conditions, is_unreported},
+    conditions::{explain_conditions, find_condition, is_unreported},
     data_plane::add_data_plane,
     entrance::{Entrance, read_address},
     link::{Health, Link},
@@ -17,10 +17,22 @@ use crate::cli::snapshot::{Fields, Gap, Snapshot, kinds};
 /// A route's view of its parent.
 #[derive(Clone, Copy)]
 pub(super) struct Attachment<'a> {
+    pub(super) route: &'a Value,
     /// The parentRef.
     pub(super) reference: &'a Value,
     /// The message of the route's condition Accepted, which names the listeners that serve nothing.
     pub(super) message: &'a str,
+}
+
+impl Attachment<'_> {
+    /// Whether a fault of a listener fails the requests that the user asks about.
+    fn needs_listener(self, chain: &Chain<'_>, entrance: &Entrance<'_>, listener: &Value) -> bool {
+        if let Some(url) = chain.find_url() {
+            return entrance.takes_url(listener, url);
+        }
+        let named = format!("listener {} of", listener.text("name"));
+        self.message.contains(&named) || entrance.takes_route(listener, self.route, chain.request.as_ref())
+    }
 }
 
 /// Returns the OperatorContext that a GatewayClass names.
@@ -47,7 +59,7 @@ pub(super) fn walk_gateway<'a>(
     attachment: Option<Attachment<'_>>,
 ) -> Entrance<'a> {
     add_gateway_status(chain, gateway, attachment.is_some());
-    let listeners = add_listeners(chain, gateway, attachment);
+    let entrance = add_listeners(chain, gateway, attachment);
     let class = follow_class(chain, gateway);
     // Only an event tells that the keys of a route are lost.
     let context = class.and_then(find_class_context);
@@ -55,10 +67,9 @@ pub(super) fn walk_gateway<'a>(
         chain.add_events(gateway);
     }
     Entrance {
-        owner: gateway,
         gateway,
-        listeners,
         class,
+        ..entrance
     }
 }
 
@@ -67,34 +78,45 @@ pub(super) fn walk_listener_set<'a>(
     set: &'a Value,
     attachment: Option<Attachment<'_>>,
 ) -> Entrance<'a> {
-    chain.add_status(set);
-    let listeners = add_listeners(chain, set, attachment);
+    add_own_status(chain, set);
+    let entrance = add_listeners(chain, set, attachment);
     let key = set.at("spec.parentRef").target(set.text("metadata.namespace"));
     let Some(gateway) = chain.find(
         kinds::GATEWAY,
         &key,
         "Correct spec.parentRef of the ListenerSet, or create the Gateway.",
     ) else {
-        return Entrance {
-            owner: set,
-            gateway: Default::default(),
-            listeners,
-            class: None,
-        };
+        return entrance;
     };
     add_gateway_status(chain, gateway, true);
     Entrance {
-        owner: set,
         gateway,
-        listeners,
         class: follow_class(chain, gateway),
+        ..entrance
+    }
+}
+
+/// Adds the conditions of a Gateway or ListenerSet, except one that repeats the fault of a single listener.
+fn add_own_status(chain: &mut Chain<'_>, owner: &Value) {
+    chain.add_status(owner);
+    let subject = owner.title();
+    for listener in owner.items("status.listeners") {
+        let programmed = find_condition(listener.items("conditions"), "Programmed").unwrap_or_default();
+        let repeated = format!(
+            "listener {}: {}",
+            listener.text("name"),
+            programmed.text("message")
+        );
+        chain
+            .links
+            .retain(|link| link.subject != subject || link.message != repeated);
     }
 }
 
 fn add_gateway_status(chain: &mut Chain<'_>, gateway: &Value, is_parent: bool) {
     let first = chain.links.len();
     chain.gateways.insert(gateway.key());
-    chain.add_status(gateway);
+    add_own_status(chain, gateway);
     for link in chain.links.iter_mut().skip(first) {
         // Tyk serves the routes of a Gateway whose address is unknown.
         if is_parent
@@ -112,15 +134,15 @@ pub(super) fn selects_listener(reference: &Value, listener: &Value) -> bool {
     matches("name", reference.at("sectionName")) && matches("port", reference.at("port"))
 }
 
-/// Adds the listeners that a route selects, or all. Returns the specs of those that work.
+/// Adds the listeners that a route selects, or all. Returns their entrance, without its Gateway and class.
 fn add_listeners<'a>(
     chain: &mut Chain<'a>,
     owner: &'a Value,
     attachment: Option<Attachment<'_>>,
-) -> Vec<&'a Value> {
+) -> Entrance<'a> {
     let is_selected =
         |listener: &&Value| attachment.is_none_or(|to| selects_listener(to.reference, listener));
-    let (mut working, mut found) = (Vec::new(), Vec::new());
+    let (mut entrance, mut found) = (Entrance::new(owner), Vec::new());
     for listener in owner.items("spec.listeners").iter().filter(is_selected) {
         let name = listener.text("name");
         let Some(status) = owner
@@ -138,17 +160,16 @@ fn add_listeners<'a>(
         );
         let links = explain_conditions(&subject, LISTENER, owner, status.items("conditions"));
         if links.iter().all(|link| link.state != Health::Broken) {
-            working.push(listener);
+            entrance.listeners.push(listener);
         }
         found.push((listener, links));
     }
     for (listener, links) in found {
-        // A broken listener does not concern a route that another listener serves.
-        let is_named = |to: Attachment<'_>| {
-            to.message
-                .contains(&format!("listener {} of", listener.text("name")))
-        };
-        let matters = working.is_empty() || attachment.is_none_or(is_named);
+        let matters = entrance.listeners.is_empty()
+            || attachment.is_none_or(|to| to.needs_listener(chain, &entrance, listener));
+        if matters && !entrance.listeners.contains(&listener) {
+            entrance.broken.push(listener);
+        }
         chain.extend(links.into_iter().map(|mut link| {
             if !matters {
                 link.state = link.state.min(Health::Warning);
@@ -167,7 +188,7 @@ fn add_listeners<'a>(
             }
         }));
     }
-    working
+    entrance
 }
 
 /// Adds the class, the data plane and the address of a Gateway. Returns the class.

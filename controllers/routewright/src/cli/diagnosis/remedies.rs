@@ -2,6 +2,7 @@
 
 use routewright_crds::RECONCILE_ANNOTATION;
 use routewright_garage::bucket::OFFLINE;
+use routewright_tyk::controllers::{CERTIFICATE_EXPIRED, KEY_UNSUPPORTED};
 use serde_json::Value;
 
 use super::link::Link;
@@ -196,6 +197,8 @@ const LISTENER_STEPS: &[StepRow] = &[
     ("InvalidCertificateRef", "", Edit, "Create a Secret of type kubernetes.io/tls whose key fits its certificate, or correct tls.certificateRefs."),
     ("RefNotPermitted", "", Plain, "Create a ReferenceGrant in the Secret's namespace, or ask its owner to. The grant hands the private key to all Gateways of this namespace."),
     ("InvalidRouteKinds", "", Edit, "Leave only HTTPRoute in allowedRoutes.kinds. GRPCRoute needs grpc-routes in the chart value tyk.extensions."),
+    ("Invalid", CERTIFICATE_EXPIRED, Plain, "Renew the certificate in the listener's Secret. If cert-manager issues it, describe its Certificate."),
+    ("Invalid", KEY_UNSUPPORTED, Plain, "Issue the certificate in the listener's Secret again, with an RSA or ECDSA key."),
     ("Invalid", "", Symptom, "Correct the listener or its Gateway, as their other conditions say."),
     ("Pending", "", Symptom, CLASS),
     ("OverlappingHostnames", "", Edit, "Give the HTTPS listeners hostnames that do not overlap, unless the overlap is intended."),

@@ -11,8 +11,11 @@ use super::{
     chain::{Chain, build_reference_grant},
     conditions::{explain_conditions, find_condition, find_observed_generation, summarize},
     demands::list_demands,
-    entrance::Entrance,
-    gateway::{Attachment, find_class_context, is_managed, is_tyk_class, walk_gateway, walk_listener_set},
+    entrance::{Entrance, prefer},
+    gateway::{
+        Attachment, find_class_context, is_managed, is_tyk_class, selects_listener, walk_gateway,
+        walk_listener_set,
+    },
     link::{Health, Link},
     remedies::{CONNECTION, add_step, build_kubectl, explain_pause},
     traffic::{add_backend, add_tls_policies},
@@ -20,7 +23,7 @@ use super::{
 };
 use crate::cli::{
     output::count_noun,
-    snapshot::{Fields, Gap, Query, is_object_name, kinds},
+    snapshot::{Fields, Gap, ObjectKind, Query, is_object_name, kinds},
 };
 
 /// Bounds the requests for one route.
@@ -44,8 +47,25 @@ pub fn find_parent_entry<'a>(route: &'a Value, reference: &Value) -> Option<&'a 
     })
 }
 
+/// Returns the kind of a parentRef, if that kind has listeners.
+pub(super) fn find_parent_kind(reference: &Value) -> Option<ObjectKind> {
+    let mut known = [kinds::GATEWAY, kinds::LISTENER_SET].into_iter();
+    known.find(|kind| kind.name == reference.text_or("kind", "Gateway"))
+}
+
+/// Whether a parentRef selects the listener of the user's URL. True without a URL, and for a parent that cannot be read.
+fn may_take_url(chain: &Chain<'_>, route: &Value, reference: &Value) -> bool {
+    let key = reference.target(route.text("metadata.namespace"));
+    let parent = find_parent_kind(reference).and_then(|kind| chain.snapshot.get(kind, &key).ok());
+    chain.find_url().zip(parent).is_none_or(|(url, parent)| {
+        let (entrance, mut listeners) = (Entrance::new(parent), parent.items("spec.listeners").iter());
+        listeners.any(|one| selects_listener(reference, one) && entrance.takes_url(one, url))
+    })
+}
+
 pub(super) fn walk_route<'a>(chain: &mut Chain<'a>, route: &'a Value, content: Content) {
-    let references = route.items("spec.parentRefs");
+    let mut references = Vec::from_iter(route.items("spec.parentRefs"));
+    prefer(&mut references, |reference| may_take_url(chain, route, reference));
     if references.is_empty() {
         let link = Link::broken(route.title(), "NoParent", "spec.parentRefs is empty");
         chain.push(
@@ -268,13 +288,15 @@ fn walk_parent<'a>(chain: &mut Chain<'a>, route: &'a Value, reference: &'a Value
                 .into_symptom(),
         );
     }
-    let attachment = Some(Attachment { reference, message });
+    let attachment = Some(Attachment {
+        route,
+        reference,
+        message,
+    });
     let remedy = format!(
         "Correct parentRefs, or create the {kind}. A parentRef without a namespace means the route's own."
     );
-    let parent_kind = [kinds::GATEWAY, kinds::LISTENER_SET]
-        .into_iter()
-        .find(|known| known.name == kind)?;
+    let parent_kind = find_parent_kind(reference)?;
     let parent = chain.find(parent_kind, &key, &remedy)?;
     Some(match parent_kind == kinds::GATEWAY {
         true => walk_gateway(chain, parent, attachment),

@@ -15,12 +15,12 @@ use serde_json::Value;
 
 use super::{
     conditions::find_condition,
-    entrance::{prefer, read_scheme},
+    entrance::{list_listeners, prefer},
     gateway::selects_listener,
     request::Request,
-    route::find_parent_entry,
+    route::{find_parent_entry, find_parent_kind},
 };
-use crate::cli::snapshot::{Fields, Snapshot, kinds};
+use crate::cli::snapshot::{Fields, Snapshot};
 
 /// The criteria of [`Candidate::rank`], each as the reason why the other rule wins.
 const CRITERIA: [&str; 9] = [
@@ -77,23 +77,6 @@ pub(super) struct Ranking<'a> {
     is_plain: bool,
 }
 
-/// Lists the listeners of a Gateway or ListenerSet that can take the request, each with the rank of its hostname.
-fn list_listeners<'a>(owner: &'a Value, request: &Request) -> Vec<(&'a Value, usize)> {
-    let has_scheme = |listener: &&Value| match &request.scheme {
-        Some(scheme) => read_scheme(listener) == *scheme,
-        None => matches!(listener.text("protocol"), "HTTP" | "HTTPS"),
-    };
-    let listeners = owner.items("spec.listeners").iter().filter(has_scheme);
-    let mut found: Vec<_> = listeners
-        .filter_map(|listener| Some((listener, request.rank_host(listener.text("hostname"))?)))
-        .collect();
-    // A load balancer or a forwarded port may stand in front, so another port counts if no listener has this one.
-    prefer(&mut found, |(listener, _)| {
-        listener.at("port").as_i64() == request.port
-    });
-    found
-}
-
 fn list_approaches<'a>(snapshot: &'a Snapshot, route: &'a Value, request: &Request) -> Vec<Approach<'a>> {
     let hostnames = route.items("spec.hostnames");
     let ranks = hostnames
@@ -105,11 +88,10 @@ fn list_approaches<'a>(snapshot: &'a Snapshot, route: &'a Value, request: &Reque
     }
     for reference in route.items("spec.parentRefs") {
         let key = reference.target(route.text("metadata.namespace"));
-        let owner = match reference.text_or("kind", "Gateway") {
-            "Gateway" => snapshot.get(kinds::GATEWAY, &key).ok(),
-            "ListenerSet" => snapshot.get(kinds::LISTENER_SET, &key).ok(),
-            _ => continue,
+        let Some(kind) = find_parent_kind(reference) else {
+            continue;
         };
+        let owner = snapshot.get(kind, &key).ok();
         let set = owner.filter(|owner| owner.text("kind") == "ListenerSet");
         let unknown = Approach {
             gateway: set.map_or(key.clone(), |set| set.at("spec.parentRef").target(&key.namespace)),

@@ -58,6 +58,7 @@ pub fn diagnose_request(
     let found = find_destination(snapshot, request, namespace)?;
     let mut chain = Chain::new(snapshot, allows_probes);
     (chain.links, chain.request) = (found.links, found.request);
+    chain.has_scheme = request.scheme.is_some();
     Ok(walk(chain, found.object))
 }
 

@@ -6,6 +6,7 @@ mod closing;
 mod commands;
 mod findings;
 mod handshakes;
+mod listeners;
 mod managed;
 mod outages;
 mod probes;

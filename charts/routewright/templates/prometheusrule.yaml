@@ -1,8 +1,10 @@
 {{- include "routewright.defaults" . }}
 {{- if .Values.prometheusRule.enabled }}
 {{- $values := .Values.prometheusRule }}
+{{- $namespace := include "routewright.namespace" . }}
+{{- $installation := printf "%s/%s" $namespace .Release.Name }}
 {{- /* The operator labels this series with the namespace of its Pod and with --instance. */}}
-{{- $matchers := list (printf "installation=\"%s/%s\"" (include "routewright.namespace" .) .Release.Name) $values.selector | compact }}
+{{- $matchers := list (printf "installation=%q" $installation) $values.selector | compact }}
 {{- $release := printf "routewright_build_info{%s}" (join "," $matchers) }}
 {{- $names := list }}
 {{- $rules := list }}
@@ -11,6 +13,10 @@
 {{- $override := default dict (index $values.alerts $rule.alert) }}
 {{- if dig "enabled" true $override }}
 {{- $_ := set $rule.annotations "runbook_url" (printf "%s#%s" $values.runbookUrl (lower $rule.alert)) }}
+{{- /* An AlertmanagerConfig matches only alerts of its namespace. A user's expression may tell its series apart by these labels. */}}
+{{- range $label, $value := dict "namespace" $namespace "installation" $installation }}
+{{- $_ := set $rule.labels $label (hasKey $override "expr" | ternary (printf "{{ or $labels.%s %q }}" $label $value) $value) }}
+{{- end }}
 {{- $rule = mergeOverwrite $rule (dict "labels" (deepCopy $values.alertLabels)) (deepCopy (omit $override "enabled")) }}
 {{- $rules = append $rules (set $rule "expr" (replace "$release" $release $rule.expr)) }}
 {{- end }}

@@ -14,11 +14,12 @@ const SCRAPERS: [&str; 2] = [
 
 /// An alert, a series that it reads, and the values of that series per minute: healthy, and broken.
 #[rustfmt::skip]
-const CASES: [(&str, &str, &str, &str); 26] = [
+const CASES: [(&str, &str, &str, &str); 32] = [
     ("NobodyLeads", "routewright_leader{", "1+0x120", "0+0x120"),
     ("Down", r#"routewright_build_info{installation="ns1/routewright","#, "1+0x120", "1+0x90 stale"),
     ("Panics", r#"controller_runtime_reconcile_panics_total{controller="a","#, "2+0x120", "0+1x120"),
     ("Forbidden", r#"controller_runtime_reconcile_errors_total{controller="a",class="forbidden","#, "2+0x120", "0+1x120"),
+    ("WatchFails", r#"routewright_watch_errors_total{kind="Secret/v1","#, "5+0x120", "0+1x120"),
     ("Errors", r#"controller_runtime_reconcile_errors_total{controller="a",class="transient","#, "0+1x120", "0+6x120"),
     ("ExposuresFail", r#"routewright_exposures{kind="Ingress",reason="ReconcileFailed","#, "0+0x120", "1+0x120"),
     ("ExposuresNotReady", r#"routewright_exposures{kind="Ingress",reason="NotReady","#, "0+0x120", "1+0x120"),
@@ -32,6 +33,8 @@ const CASES: [(&str, &str, &str, &str); 26] = [
     ("QueueGrows", r#"workqueue_depth{controller="a","#, "100+0x120", "101+0x120"),
     ("Undecodable", r#"routewright_cache_undecodable{kind="HTTPRoute","#, "0+0x120", "1+0x120"),
     ("Restarts", r#"routewright_controller_restarts_total{controller="a","#, "5+0x120", "0+1x120"),
+    ("GatewayDown", r#"routewright_tyk_data_plane_up{gateway="a",program="tyk","#, "1+0x120", "0+0x120"),
+    ("GatewayRedisDown", r#"routewright_tyk_data_plane_up{gateway="a",program="redis","#, "1+0x120", "0+0x120"),
     ("TykNotConnected", r#"routewright_tyk_classes{condition="Connected",status="False",reason="Unreachable","#, "0+0x120", "1+0x120"),
     ("TykDown", r#"routewright_tyk_connections{mode="ce",state="down","#, "0+0x120", "1+0x120"),
     ("TykReplicaOutOfSync", r#"routewright_tyk_replicas{tyk_namespace="tyk",tyk_pod="a",state="behind","#, "0+0x120", "1+0x120"),
@@ -39,6 +42,9 @@ const CASES: [(&str, &str, &str, &str); 26] = [
     ("TykDrifts", r#"routewright_tyk_drifts_total{mode="ce",drift="missing","#, "50+0x120", "0+1x120"),
     ("GatewaysNotProgrammed", r#"routewright_tyk_gateways{condition="Programmed",status="False",reason="Pending","#, "0+0x120", "1+0x120"),
     ("CertificateEnds", r#"routewright_tyk_certificate_expiry_timestamp_seconds{gateway="a",secret="tyk/a","#, "700000+0x120", "600000+0x120"),
+    ("CertificateExpired", r#"routewright_tyk_certificate_expiry_timestamp_seconds{gateway="a",secret="tyk/b","#, "700000+0x120", "700000+0x90 5000+0x30"),
+    ("CertificateLost", r#"routewright_tyk_certificate_faults{listener="a",state="lost","#, "1+0x60 stale", "1+0x120"),
+    ("CertificateUnusable", r#"routewright_tyk_certificate_faults{listener="b",state="invalid","#, "1+0x60 stale", "1+0x120"),
     ("GatewayMemoryLow", r#"routewright_tyk_memory_estimate_ratio{gateway="a",costliest_namespace="shop","#, "0.7+0x120", "0.8+0x120"),
     ("RouteErrors", r#"tyk_route_requests_total{route="a",code="503","#, "0+5x120", "0+6x120"),
 ];
@@ -90,7 +96,6 @@ fn list_series(scraper: &str, broken: &str, is_new: bool) -> Vec<Value> {
 #[test]
 #[ignore = "needs Helm"]
 fn each_alert_fires_for_its_own_fault_and_each_panel_evaluates() {
-    let promtool = sh::run(sh::command(repository().join(".ci/promtool"), [""; 0])).unwrap();
     let mut rules = render_rules(&[]);
     let alerts: Vec<&str> = rules.iter().map(|rule| rule["alert"].as_str().unwrap()).collect();
     assert_eq!(alerts, CASES.map(|case| format!("Routewright{}", case.0)));
@@ -116,7 +121,39 @@ fn each_alert_fires_for_its_own_fault_and_each_panel_evaluates() {
             }));
         }
     }
-    let folder = std::env::temp_dir().join(format!("routewright-promql-{}", std::process::id()));
+    run_promtool("faults", &rules, "5m", &tests);
+}
+
+#[test]
+#[ignore = "needs Helm"]
+fn a_healthy_cluster_hides_no_fault_of_another() {
+    // Pods of two clusters can have the same address.
+    let [faulty, healthy] = ["a", "b"].map(|name| format!(r#"cluster="{name}",{}"#, SCRAPERS[1]));
+    for (sets, is_down) in [
+        (&[][..], false),
+        (&[r#"prometheusRule.selector=cluster="a""#], true),
+    ] {
+        let cases = CASES.iter().filter(|case| (case.0 == "Down") == is_down);
+        let tests = cases.map(|(alert, ..)| {
+            let series = [
+                list_series(&faulty, alert, false),
+                list_series(&healthy, "none", false),
+            ]
+            .concat();
+            let labels = format!(r#"{{alertname="Routewright{alert}",cluster="a",namespace="ns1"}}"#);
+            json!({"name": alert, "interval": "1m", "input_series": series, "promql_expr_test": [{
+                "expr": r#"count(ALERTS{alertstate="firing"}) by (alertname, cluster, namespace)"#,
+                "eval_time": "100m", "exp_samples": [{"labels": labels, "value": 1}],
+            }]})
+        });
+        run_promtool("clusters", &render_rules(sets), "5m", &Vec::from_iter(tests));
+    }
+}
+
+/// Checks rules, and runs promtool's unit tests on them. `name` keeps the files of concurrent tests apart.
+fn run_promtool(name: &str, rules: &[Value], interval: &str, tests: &[Value]) {
+    let promtool = sh::run(sh::command(repository().join(".ci/promtool"), [""; 0])).unwrap();
+    let folder = std::env::temp_dir().join(format!("routewright-promql-{name}-{}", std::process::id()));
     std::fs::create_dir_all(&folder).unwrap();
     let results = [
         (
@@ -125,7 +162,7 @@ fn each_alert_fires_for_its_own_fault_and_each_panel_evaluates() {
         ),
         (
             "test",
-            json!({"rule_files": ["check.yaml"], "evaluation_interval": "5m", "tests": tests}),
+            json!({"rule_files": ["check.yaml"], "evaluation_interval": interval, "tests": tests}),
         ),
     ]
     .map(|(verb, content)| {
@@ -140,4 +177,132 @@ fn each_alert_fires_for_its_own_fault_and_each_panel_evaluates() {
     for result in results {
         result.unwrap_or_else(|error| panic!("{error}"));
     }
+}
+
+/// Builds the input of one operator, from series without their target labels and closing brace.
+fn build_scrapes(series: &[(&str, &str)]) -> Vec<Value> {
+    let release = [(
+        r#"routewright_build_info{installation="ns1/routewright""#,
+        "1+0x60",
+    )];
+    let all = series.iter().chain(&release);
+    all.map(|(name, values)| json!({"series": format!(r#"{name},job="a",instance="a"}}"#), "values": values}))
+        .collect()
+}
+
+const TYK_UP: &str = r#"routewright_tyk_data_plane_up{gateway_namespace="shop",gateway="edge",program="tyk""#;
+const REDIS_UP: &str =
+    r#"routewright_tyk_data_plane_up{gateway_namespace="shop",gateway="edge",program="redis""#;
+
+/// Outages that begin right after the scrape at five minutes: the alert, a series, its values, further labels and the summary.
+#[rustfmt::skip]
+const OUTAGES: [(&str, &str, &str, &str, &str); 4] = [
+    ("GatewayDown", TYK_UP, "1+0x10 0+0x9 1+0x9", "{}", "The Gateway shop/edge has no ready Pod of Tyk"),
+    ("GatewayRedisDown", REDIS_UP, "1+0x10 0+0x9 1+0x9", "{}", "The Gateway shop/edge has no ready Pod of Redis"),
+    ("CertificateExpired", r#"routewright_tyk_certificate_expiry_timestamp_seconds{gateway_namespace="shop",gateway="edge",secret="shop/tls""#,
+        "301+0x20 900000+0x9", r#"{"secret": "shop/tls"}"#, "The certificate in shop/tls of the Gateway shop/edge has expired"),
+    ("CertificateLost", r#"routewright_tyk_certificate_faults{gateway_namespace="shop",gateway="edge",listener="https",state="lost""#,
+        "_x11 1+0x9 stale", r#"{"listener": "https"}"#, "The listener https of the Gateway shop/edge has lost its certificate"),
+];
+
+#[test]
+#[ignore = "needs Helm"]
+fn an_outage_is_critical_within_two_minutes_names_its_gateway_and_ends() {
+    let rules = render_rules(&[]);
+    let neighbour = TYK_UP.replace("edge", "inner");
+    let tests = OUTAGES.map(|(alert, series, values, further, summary)| {
+        let name = format!("Routewright{alert}");
+        let mut annotations = rules.iter().find(|rule| rule["alert"] == name).unwrap()["annotations"].clone();
+        annotations["summary"] = json!(summary);
+        let mut labels = json!({"severity": "critical", "namespace": "ns1", "installation": "ns1/routewright",
+            "gateway_namespace": "shop", "gateway": "edge"});
+        labels.as_object_mut().unwrap().append(&mut serde_json::from_str(further).unwrap());
+        let input = build_scrapes(&[(series, values), (&neighbour, "1+0x60")]);
+        // A real evaluation can lag 30 seconds behind its scrape.
+        json!({"interval": "30s", "input_series": input, "alert_rule_test": [
+            {"alertname": name, "eval_time": "5m", "exp_alerts": []},
+            {"alertname": name, "eval_time": "6m30s", "exp_alerts": [{"exp_labels": labels, "exp_annotations": annotations}]},
+            {"alertname": name, "eval_time": "11m", "exp_alerts": []},
+        ]})
+    });
+    run_promtool("outages", &rules, "30s", &tests);
+}
+
+#[test]
+#[ignore = "needs Helm"]
+fn a_first_start_a_rollout_and_a_restart_of_the_api_server_fire_nothing() {
+    let input = build_scrapes(&[
+        (TYK_UP, "_x16 1+0x44"),
+        (REDIS_UP, "_x4 1+0x26 0 0 1+0x28"),
+        (
+            r#"routewright_tyk_replicas{tyk_pod="new",state="behind""#,
+            "_x30 1+0x4 stale",
+        ),
+        (
+            r#"routewright_tyk_certificate_faults{listener="https",state="awaited""#,
+            "1+0x20 stale",
+        ),
+        (
+            r#"routewright_watch_errors_total{kind="Secret/v1""#,
+            "0+0x10 1+2x6 13+0x44",
+        ),
+    ]);
+    let test = json!({"interval": "30s", "input_series": input, "promql_expr_test": [
+        {"expr": r#"count_over_time(ALERTS{alertstate="firing"}[30m])"#, "eval_time": "30m", "exp_samples": []},
+    ]});
+    run_promtool("healthy", &render_rules(&[]), "30s", &[test]);
+}
+
+#[test]
+#[ignore = "needs Helm"]
+fn an_expression_of_the_user_keeps_its_own_namespaces() {
+    let rules = render_rules(&["prometheusRule.alerts.RoutewrightPanics.expr=own"]);
+    let input = build_scrapes(&[(r#"own{namespace="shop""#, "1"), (r#"own{other="a""#, "1")]);
+    let test = json!({"interval": "1m", "input_series": input, "promql_expr_test": [{
+        "expr": "count(ALERTS) by (namespace)", "eval_time": "1m",
+        "exp_samples": [{"labels": r#"{namespace="shop"}"#, "value": 1}, {"labels": r#"{namespace="ns1"}"#, "value": 1}],
+    }]});
+    run_promtool("own", &rules, "1m", &[test]);
+}
+
+#[test]
+#[ignore = "needs promtool"]
+fn a_panel_shows_the_fault_and_not_its_healthy_neighbours() {
+    let connected = (r#"routewright_tyk_connections{state="up""#, "1");
+    let served = (r#"routewright_api_served{kind="a""#, "1");
+    let running = (
+        r#"routewright_controller_state{controller="a",state="Running""#,
+        "1",
+    );
+    let stopped = (
+        r#"routewright_controller_state{controller="b",state="Running""#,
+        "0",
+    );
+    let disabled = (
+        r#"routewright_controller_state{controller="b",state="Disabled""#,
+        "1",
+    );
+    let written = (
+        r#"routewright_child_apply_total{kind="Ingress.networking.k8s.io/v1",result="created""#,
+        "3 3",
+    );
+    #[rustfmt::skip]
+    let cases = [
+        ("Connection to Tyk", vec![connected], "{}", 0),
+        ("Connection to Tyk", vec![connected, (TYK_UP, "0")], "{}", 1),
+        ("Connection to Tyk", vec![connected, (r#"routewright_tyk_connections{state="down""#, "1")], "{}", 1),
+        ("Kinds", vec![served], r#"{kind="All"}"#, 1),
+        ("Kinds", vec![served, (r#"routewright_api_served{kind="b""#, "0")], r#"{kind="b"}"#, 0),
+        ("Controllers", vec![running, stopped, disabled], r#"{controller="All"}"#, 1),
+        ("Controllers", vec![running, stopped], r#"{controller="b"}"#, 0),
+        ("Ingresses and HTTPRoutes written", vec![written], r#"{kind="Ingress.networking.k8s.io/v1",result="created"}"#, 0),
+    ];
+    let panels = read_panels();
+    let tests = cases.map(|(title, series, labels, value)| {
+        let panel = panels.iter().find(|panel| panel["title"] == title).unwrap();
+        json!({"name": title, "interval": "1m", "input_series": build_scrapes(&series), "promql_expr_test": [
+            {"expr": fill_query(&panel["targets"][0]), "eval_time": "1m", "exp_samples": [{"labels": labels, "value": value}]},
+        ]})
+    });
+    run_promtool("panels", &[], "1m", &tests);
 }

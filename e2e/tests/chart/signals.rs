@@ -24,6 +24,7 @@ pub(crate) fn read_dashboard(name: &str) -> Value {
 pub(crate) fn fill_query(target: &Value) -> String {
     let values = [
         ("$__rate_interval", "5m"),
+        ("$cluster", ".*"),
         ("$installation", "ns1/routewright"),
         ("$gateway_namespace", ".*"),
         ("$gateway", ".*"),
@@ -98,7 +99,10 @@ fn an_alert_can_be_changed_or_disabled() {
     );
     let down = find("RoutewrightDown").unwrap();
     assert_eq!(down["for"], "1h");
-    assert_eq!(down["labels"], json!({"severity": "page", "team": "web"}));
+    assert_eq!(
+        down["labels"],
+        json!({"severity": "page", "team": "web", "namespace": "ns1", "installation": "ns1/routewright"})
+    );
     assert_eq!(down["annotations"]["summary"], "Gone");
     assert_eq!(
         down["annotations"]["runbook_url"],
@@ -109,7 +113,11 @@ fn an_alert_can_be_changed_or_disabled() {
         queue["expr"],
         r#"count(routewright_build_info{installation="ns1/routewright",cluster="a"}) > 9"#
     );
-    assert_eq!(queue["labels"], json!({"severity": "warning", "team": "web"}));
+    assert_eq!(
+        queue["labels"],
+        json!({"severity": "warning", "team": "web", "namespace": r#"{{ or $labels.namespace "ns1" }}"#,
+            "installation": r#"{{ or $labels.installation "ns1/routewright" }}"#})
+    );
     for (set, words) in [
         (
             "prometheusRule.alerts.Down.enabled=false",
@@ -196,11 +204,29 @@ fn every_panel_has_a_place_a_unit_and_the_chosen_installation() {
             for target in panel["targets"].as_array().unwrap() {
                 // Tyk's own series belong to a Gateway, and know no installation.
                 let own = match name {
-                    "traffic" => r#"{gateway_namespace=~"$gateway_namespace",gateway=~"$gateway""#,
-                    _ => r#"routewright_build_info{installation="$installation"}"#,
+                    "traffic" => {
+                        r#"{gateway_namespace=~"$gateway_namespace",gateway=~"$gateway",cluster=~"$cluster""#
+                    }
+                    _ => r#"routewright_build_info{installation="$installation",cluster=~"$cluster"}"#,
                 };
                 assert!(target["expr"].as_str().unwrap().contains(own), "{target}");
             }
+        }
+    }
+}
+
+#[test]
+fn missing_data_and_unknown_reasons_are_never_green() {
+    for panel in read_panels() {
+        let defaults = &panel["fieldConfig"]["defaults"];
+        // Grafana gives a panel without data the colour of the first step.
+        assert_ne!(defaults["thresholds"]["steps"][0]["color"], "green", "{panel}");
+        let legend = panel["targets"][0]["legendFormat"].as_str().unwrap();
+        if ["{{reason}}", "{{state}}", "{{class}}"]
+            .iter()
+            .any(|label| legend.contains(label))
+        {
+            assert_eq!(defaults["color"]["fixedColor"], "red", "{panel}");
         }
     }
 }

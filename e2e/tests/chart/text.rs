@@ -441,7 +441,7 @@ fn alerts_are_those_of_the_release() {
         // Each metric is joined with the release's own series, or is that series.
         let own = "routewright_build_info{installation=\"ns1/routewright\"}";
         let joins = expression
-            .matches(&format!(" and on (job, instance) {own}"))
+            .matches(&format!(" and on (cluster, job, instance) {own}"))
             .count();
         // `(increase(M) > 0 or M unless M offset …)` is joined as a whole, and counts once.
         let is_new_series = |line: &&str| line.trim_start().starts_with("or ") && line.contains(" offset ");
@@ -1074,8 +1074,8 @@ fn alerts_and_dashboard_ask_for_metrics_that_there_are() {
             unknown.is_empty(),
             "{expression}: docs/src/reference/metrics.md does not know {unknown:?}"
         );
-        // By labels that these metrics have, or that every scraper gives them
-        let mut has: BTreeSet<String> = ["job", "instance", "le"].map(str::to_owned).into();
+        // By labels that these metrics have, or that a scraper gives them
+        let mut has: BTreeSet<String> = ["cluster", "job", "instance", "le"].map(str::to_owned).into();
         has.extend(
             asked
                 .iter()

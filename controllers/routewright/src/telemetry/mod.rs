@@ -31,6 +31,7 @@ pub fn metric_names() -> Vec<String> {
     routewright_garage::controllers::declare_metrics(&metrics);
     routewright_tyk::metrics::TykMeter::new(&metrics);
     routewright_tyk::controllers::certificate_gauge::CertificateGauge::new(&metrics);
+    routewright_tyk::controllers::managed::PlaneGauge::new(&metrics);
     routewright_tyk::controllers::memory_gauge::MemoryGauge::new(&metrics);
     routewright_tyk::controllers::status_gauges::StatusGauges::new(&metrics);
     export_process_metrics(&metrics, "", "");

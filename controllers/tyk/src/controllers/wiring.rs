@@ -26,7 +26,7 @@ use super::{
     indexed_routes::IndexedRoutes,
     key_sets::KeySetChecker,
     listenerset::{self, ListenerSetController},
-    managed::{self, ManagedController},
+    managed::{self, ManagedController, PlaneGauge},
     memory_gauge::MemoryGauge,
     ports::{self, PortController, PortEffects},
     route_queues::RouteQueues,
@@ -189,8 +189,9 @@ impl Wiring<'_> {
         let definitions = self.context.queue::<DefinitionController>();
         self.index
             .listen(self.gauges.follow_index(self.index.clone(), self.caches.clone()));
+        let certificates = CertificateGauge::new(&self.context.metrics);
         self.index
-            .listen(CertificateGauge::new(&self.context.metrics).follow_index(self.index.clone()));
+            .listen(certificates.follow_index(self.index.clone(), self.caches.clone()));
         self.index
             .listen(MemoryGauge::new(&self.context.metrics).follow_index(self.index.clone()));
         self.index.listen(Box::new(move |changes| {
@@ -348,6 +349,8 @@ impl Wiring<'_> {
     }
 
     fn register_data_planes(&self, operator: Operator) -> Operator {
+        let gateways = self.caches.gateways.clone();
+        PlaneGauge::new(&self.context.metrics).observe(&self.context, self.index.clone(), gateways);
         let queue = self.context.queue::<ManagedController>();
         let pods = managed::watch_pods(&self.context);
         let on_pod = workqueue::map(&queue, managed::find_gateway);

@@ -71,6 +71,18 @@ pub(super) fn was_served(owner: &Value, listener: &str) -> bool {
     })
 }
 
+/// Whether the references of a listener in `status.listeners` were resolved at some time since it was accepted.
+pub(crate) fn was_resolved(listeners: Option<&Value>, listener: &str) -> bool {
+    let [accepted, resolved] =
+        ["Accepted", "ResolvedRefs"].map(|type_| find_entry_condition(listeners, ("name", listener), type_));
+    accepted.zip(resolved).is_some_and(|(accepted, resolved)| {
+        // Both times are in UTC, so their texts sort as they do.
+        let has_changed =
+            read_text(resolved, "lastTransitionTime") > read_text(accepted, "lastTransitionTime");
+        read_text(accepted, "status") == "True" && (read_text(resolved, "status") == "True" || has_changed)
+    })
+}
+
 /// Lists the controllers that have accepted the present generation of a policy.
 pub(super) fn list_acceptors(policy: &Value) -> Vec<String> {
     let accepted = list(policy.pointer("/status/ancestors")).filter(|entry| {

@@ -196,7 +196,7 @@ pub(super) fn check_operator(snapshot: &Snapshot, installation: &Installation<'_
             Some(&account),
             namespace,
             &rules,
-            "Restore the chart's roles and bindings, for example with `helm upgrade`.",
+            "Restore the chart's roles and bindings, for example with `helm upgrade`. After a manual edit, Helm 4 needs `--force-conflicts`.",
         )
     };
     namespaces.into_iter().map(check).collect()

@@ -27,7 +27,7 @@ const RESTART_READS: [&str; 3] = [
     "GET secrets public-tyk -> 200",
 ];
 
-fn managing() -> Options {
+pub(super) fn managing() -> Options {
     let mut options = with_extensions("all");
     options.tyk.settings.manages_data_planes = true;
     options
@@ -49,7 +49,7 @@ pub(crate) fn serve_workloads(server: &ApiServer) {
 }
 
 /// A managed class, its Gateway `public` and a route.
-fn cluster() -> ApiServer {
+pub(super) fn cluster() -> ApiServer {
     let server = bare();
     install(&server);
     install_listener_sets(&server);

@@ -8,6 +8,7 @@ mod contents;
 mod definitions;
 mod feed;
 mod gateways;
+mod gauges;
 mod listener_sets;
 pub(crate) mod managed;
 mod managed_access;

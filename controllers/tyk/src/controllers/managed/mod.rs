@@ -11,6 +11,7 @@ mod credentials;
 mod defaults;
 #[cfg(test)]
 mod defaults_tests;
+mod gauge;
 mod kinds;
 mod metadata;
 #[cfg(test)]
@@ -31,6 +32,7 @@ mod workloads;
 pub use controller::CONTRACT;
 pub(super) use controller::ManagedController;
 pub use defaults::{ImageSource, PlaneDefaults};
+pub use gauge::PlaneGauge;
 pub(super) use kinds::OWNED;
 pub use metadata::WORKLOAD_LABEL;
 pub(super) use pods::{find_gateway, watch_pods};

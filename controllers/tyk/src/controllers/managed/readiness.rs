@@ -74,7 +74,7 @@ fn explain_children(children: &Children) -> Option<Cause> {
     Some((reason, format!("{problem}{remedy}")))
 }
 
-fn has_ready_pod(status: &Value) -> bool {
+pub(super) fn has_ready_pod(status: &Value) -> bool {
     status.get("readyReplicas").and_then(Value::as_i64) > Some(0)
 }
 

@@ -5,6 +5,7 @@ how a key of theirs is taken out. files/values.yaml is a copy of values.yaml, wh
 */}}
 {{- define "routewright.defaults" -}}
 {{- include "routewright.fill" (dict "values" .Values "defaults" (.Files.Get "files/values.yaml" | fromYaml)) }}
+{{- include "routewright.prune" .Values.tyk.managed.settings }}
 {{- if .Values.tyk.sessions.enabled }}
 {{- $_ := set .Values.tyk.policies "enabled" true }}
 {{- end }}
@@ -37,6 +38,23 @@ how a key of theirs is taken out. files/values.yaml is a copy of values.yaml, wh
 {{- $_ := set $.values $key (deepCopy $default) }}
 {{- else if and (kindIs "map" $value) (kindIs "map" $default) }}
 {{- include "routewright.fill" (dict "values" $value "defaults" $default) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/*
+Removes the nulls and the empty maps from a map, because server-side apply refuses an upgrade to either. `resources: {}` stays, as it
+means "no requests". Lists stay whole, and with them every selector.
+*/}}
+{{- define "routewright.prune" -}}
+{{- range $key, $value := . }}
+{{- if kindIs "invalid" $value }}
+{{- $_ := unset $ $key }}
+{{- else if and (kindIs "map" $value) (or $value (ne $key "resources")) }}
+{{- include "routewright.prune" $value }}
+{{- if not $value }}
+{{- $_ := unset $ $key }}
+{{- end }}
 {{- end }}
 {{- end }}
 {{- end }}

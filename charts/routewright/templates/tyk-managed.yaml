@@ -15,7 +15,8 @@
 {{- with .Values.tyk.managed.otlpEndpoint }}
 {{- $_ := set $settings "telemetry" (mergeOverwrite (default dict $settings.telemetry) (dict "endpoint" .)) }}
 {{- end }}
-{{- $_ := set $context.spec "managed" $settings }}
+{{- /* Server-side apply refuses an upgrade that empties the map. Zero replicas mean the same as no number. */}}
+{{- $_ := set $context.spec "managed" (default (dict "replicas" 0) $settings) }}
 {{- $annotations := deepCopy .Values.commonAnnotations }}
 {{- with include "routewright.unknownSettings" . }}
 {{- $_ := set $annotations "routewright.dev/unknown-settings" . }}

@@ -160,3 +160,51 @@ async fn an_upgrade_leaves_out_a_class_that_a_rollback_has_deleted() {
     })
     .await;
 }
+
+#[tokio::test]
+#[ignore = "needs a cluster"]
+async fn a_null_in_the_settings_restores_the_default() {
+    scenario("a_null_in_the_settings_restores_the_default", async |s| {
+        let _turn = TURN.lock().await;
+        s.cluster.require_disposable()?;
+        s.cluster.gateway_crds("standard").await?;
+        let fields = [
+            ("image", "tyk"),
+            ("service.type", "ClusterIP"),
+            ("redis.image", "valkey"),
+            ("resources.limits.memory", "1Gi"),
+            ("pod.nodeSelector.pool", "edge"),
+        ];
+        let set = fields.map(|(field, value)| format!("tyk.managed.settings.{field}={value}"));
+        let unset = fields.map(|(field, _)| format!("tyk.managed.settings.{field}=null"));
+        for program in [
+            Prebuilt::open()?.program(HELM_3, "helm")?,
+            s.cluster.tools().program(Part::Helm, "helm")?,
+        ] {
+            let helm = Helm {
+                scenario: &s,
+                program,
+            };
+            helm.install_and_upgrade(&chart())?;
+            for flag in ["--reset-then-reuse-values", "--reset-values"] {
+                // Given a context with settings
+                helm.upgrade(&set.join(","))?;
+                assert_eq!(helm.read_context("spec.managed.redis.image")?, "valkey");
+                // When an upgrade sets them to null, then the context loses them
+                let values = format!("{INSTALL},tyk.managed.replicas=3,{}", unset.join(","));
+                helm.run(&format!(
+                    "upgrade routewright {} {flag} {values}",
+                    chart().display()
+                ))?;
+                let case = format!("{} {flag}", helm.program.display());
+                assert_eq!(helm.read_context("spec.managed")?, r#"{"replicas":3}"#, "{case}");
+            }
+            // And the last setting can go too
+            helm.upgrade("tyk.managed.replicas=0")?;
+            assert_eq!(helm.read_context("spec.managed")?, r#"{"replicas":0}"#);
+            helm.run("uninstall routewright --no-hooks")?;
+        }
+        Ok(())
+    })
+    .await;
+}

@@ -393,3 +393,26 @@ fn duplicates_and_contradictions_are_resolved_or_refused_by_name() {
         .collect();
     assert_eq!(exceptions, [&json!({"name": "NO_PROXY", "value": "*"})]);
 }
+
+#[test]
+#[ignore = "needs Helm"]
+fn the_managed_settings_lose_their_nulls_and_keep_the_empty_values_with_a_meaning() {
+    let kept = json!({
+        "replicas": 0, "javascript": false, "resources": {}, "telemetry": {"endpoint": ""},
+        "pod": {"tolerations": [], "topologySpreadConstraints": [{"labelSelector": {}}]},
+    });
+    let mut settings = kept.clone();
+    for path in [
+        "image",
+        "misspelt",
+        "service.type",
+        "redis.resources.limits",
+        "pod.nodeSelector.pool",
+    ] {
+        set(&mut settings, path, &Value::Null);
+    }
+    let objects =
+        render_values(&json!({"tyk": {"managed": {"enabled": true, "settings": settings}}})).unwrap();
+    assert_eq!(find(&objects, "OperatorContext/spec/managed"), [&kept]);
+    assert!(!json!(objects).to_string().contains("settings.misspelt"));
+}

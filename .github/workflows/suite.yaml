@@ -14,7 +14,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [unit, fake-api, local, render, histories, mistakes, smoke, sim, packages, storage, websites, install, neighbours, guides, gateways, outages, api-server, real-tyk]
+        part: [quick, unit, fake-api, local, render, histories, mistakes, smoke, sim, packages, git-url, storage, websites, install, neighbours, guides, gateways, outages, api-server, real-tyk]
     runs-on: ubuntu-24.04
     timeout-minutes: 100
     env:

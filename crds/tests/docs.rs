@@ -134,3 +134,32 @@ fn every_page_of_the_book_is_in_its_summary() {
         .collect();
     assert!(missing.is_empty(), "not in docs/src/SUMMARY.md: {missing:?}");
 }
+
+/// An interactive zsh passes such a comment to the command as arguments.
+#[test]
+fn no_command_has_a_comment_behind_it() {
+    const PROGRAMS: [&str; 9] = [
+        "cargo",
+        "curl",
+        "docker",
+        "export",
+        "helm",
+        "kubectl",
+        "ln",
+        "rclone",
+        "routewright",
+    ];
+    let mut found = Vec::new();
+    for page in pages() {
+        for line in read(&page).lines().filter(|line| line.contains(" # ")) {
+            if line
+                .split_whitespace()
+                .next()
+                .is_some_and(|word| PROGRAMS.contains(&word))
+            {
+                found.push(format!("{}: {line}", page.display()));
+            }
+        }
+    }
+    assert!(found.is_empty(), "move these comments into the text: {found:#?}");
+}

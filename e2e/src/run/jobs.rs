@@ -6,7 +6,8 @@ use std::process::Command;
 
 use super::lanes::Job;
 use super::parts::{
-    Members, REMAINDER, Row, SCENARIOS, SuitePart, UNIT_PROGRAMS, find_parts, is_repeated_on_tyk,
+    Members, QUICK, REMAINDER, Row, SCENARIOS, SuitePart, find_parts, find_quick_row, has_scenarios,
+    is_repeated_on_tyk,
 };
 use crate::base::env::{read_variable, repository};
 use crate::base::error::{Error, Result};
@@ -36,7 +37,9 @@ impl Planner {
     /// Lists the jobs of a part. `words` are arguments of Rust's test harness, or of the simulator.
     pub(super) fn list_for_part(&mut self, part: &SuitePart, words: &[String]) -> Result<Vec<Job>> {
         let mut jobs = match part.members {
-            Members::Unit | Members::FakeApi => self.list_in_process(part.members == Members::Unit, words)?,
+            Members::Quick | Members::Unit | Members::FakeApi => {
+                self.list_in_process(&part.members, words)?
+            }
             Members::Simulator(_) => {
                 let replays = build_simulator(
                     "test",
@@ -97,17 +100,22 @@ impl Planner {
         self.split_by_module(&program, names, words)
     }
 
-    /// Lists the jobs of `unit`, or of `fake-api`.
-    fn list_in_process(&mut self, is_unit: bool, words: &[String]) -> Result<Vec<Job>> {
-        let mut built = self.build_targets(&["--tests", WITHOUT_SIMULATOR])?;
-        built.retain(|program| {
-            is_unit == (program.kind != "test" || UNIT_PROGRAMS.contains(&program.name.as_str()))
-        });
+    /// Lists the jobs of `quick`, `unit` or `fake-api`.
+    fn list_in_process(&mut self, part: &Members, words: &[String]) -> Result<Vec<Job>> {
+        let mut targets = vec![WITHOUT_SIMULATOR];
+        if *part == Members::Quick {
+            targets.extend(QUICK.iter().flat_map(|row| ["--test", row.program]));
+        } else {
+            targets.push("--tests");
+        }
+        let mut built = self.build_targets(&targets)?;
         // The larger programs take longer.
         built.sort_by_cached_key(|program| program.path.metadata().map_or(0, |file| file.len()));
         let mut jobs = Vec::new();
         for program in built.iter().rev() {
-            let mut command = program.command(words);
+            let Some(mut command) = select_share(program, part, words)? else {
+                continue;
+            };
             if is_repeated_on_tyk(&program.name) {
                 command.env_remove("TYK_GATEWAY_BIN");
             }
@@ -118,7 +126,7 @@ impl Planner {
             }
             jobs.push(prepare_busy(&program.label(), command));
         }
-        if is_unit {
+        if *part == Members::Unit {
             let mut documents = sh::command("cargo", ["test", "--doc", "--no-fail-fast", WITHOUT_SIMULATOR]);
             documents.args(self.features.arguments()).arg("--").args(words);
             documents.current_dir(repository());
@@ -150,15 +158,13 @@ impl Planner {
         let mut command = if row.prefixes.is_empty() {
             program.command(&[words, &["--include-ignored".to_owned()]].concat())
         } else {
-            let mut names = program.list(words)?;
-            let is_unused =
-                |prefix: &&str| words.is_empty() && !names.iter().any(|name| name.starts_with(prefix));
-            if let Some(prefix) = row.prefixes.split(' ').find(is_unused) {
-                return Err(Error::other(format!(
-                    "no test begins with {prefix}: correct e2e/src/run/parts.rs"
-                )));
-            }
-            names.retain(|name| row.selects(name));
+            let ignored = if row.has_all_ignored {
+                program.list(&["--ignored".to_owned()])?
+            } else {
+                Vec::new()
+            };
+            let mut names = list_checked(&program, row, words)?;
+            names.retain(|name| row.selects(name) || ignored.contains(name));
             if names.is_empty() {
                 return Ok(None);
             }
@@ -198,24 +204,62 @@ impl Planner {
         jobs.collect()
     }
 
-    /// Prepares a run of exactly these tests. Of the words, only those that select nothing remain.
+    /// Prepares a run of exactly these tests, ignored or not.
     fn select(&self, program: &Program, names: &[String], words: &[String]) -> Result<Command> {
-        let mut command = program.command(names);
-        command.args(["--exact", "--include-ignored"]);
-        let mut words = words.iter();
-        while let Some(word) = words.next() {
-            match word.as_str() {
-                "--test-threads" | "--color" | "--format" => command.arg(word).args(words.next()),
-                "--exact" | "--ignored" | "--include-ignored" => continue,
-                _ if word.starts_with('-') && !word.starts_with("--skip") => command.arg(word),
-                _ => continue,
-            };
-        }
-        if program.name == SCENARIOS {
+        let mut command = select_exactly(program, names, words);
+        command.arg("--include-ignored");
+        if has_scenarios(&program.name) {
             command.envs(programs::build_subjects(program, self.features)?);
         }
         Ok(command)
     }
+}
+
+/// Lists the tests that the words select. Without words, fails if a prefix of the row selects no test.
+fn list_checked(program: &Program, row: &Row, words: &[String]) -> Result<Vec<String>> {
+    let names = program.list(words)?;
+    let is_unused = |prefix: &&str| words.is_empty() && !names.iter().any(|name| name.starts_with(prefix));
+    if let Some(prefix) = row.prefixes.split(' ').find(is_unused) {
+        return Err(Error::other(format!(
+            "no test begins with {prefix}: correct e2e/src/run/parts.rs"
+        )));
+    }
+    Ok(names)
+}
+
+/// Prepares a run of a program's tests in `quick`, `unit` or `fake-api`. Returns `None` if that part has none of them.
+fn select_share(program: &Program, part: &Members, words: &[String]) -> Result<Option<Command>> {
+    let Some(row) = find_quick_row(program) else {
+        return Ok((Members::of_program(program) == *part).then(|| program.command(words)));
+    };
+    let mut names = list_checked(program, row, words)?;
+    names.retain(|name| Members::of_test(program, name) == *part);
+    if names.is_empty() {
+        return Ok(None);
+    }
+    let mut command = select_exactly(program, &names, words);
+    command.args(
+        words
+            .iter()
+            .filter(|word| matches!(word.as_str(), "--ignored" | "--include-ignored")),
+    );
+    Ok(Some(command))
+}
+
+/// Prepares a run of exactly these tests. Of the words, only those that select nothing remain.
+fn select_exactly(program: &Program, names: &[String], words: &[String]) -> Command {
+    let mut command = program.command(names);
+    command.arg("--exact");
+    let mut words = words.iter();
+    while let Some(word) = words.next() {
+        match word.as_str() {
+            "--test-threads" | "--color" | "--format" => command.arg(word).args(words.next()),
+            "--exact" | "--ignored" | "--include-ignored" => continue,
+            _ if word.starts_with('-') && !word.starts_with("--skip") => command.arg(word),
+            _ => continue,
+        };
+    }
+    command
 }
 
 fn prepare_busy(name: &str, command: Command) -> Job {

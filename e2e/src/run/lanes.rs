@@ -9,6 +9,10 @@ use crate::backend::external;
 use crate::base::env::read_variable;
 use crate::base::sh::{self, say};
 
+const GIB_PER_CLUSTER: usize = 3;
+/// All nodes share the kernel's limits, such as that of inotify instances.
+const MAX_CLUSTERS: usize = 6;
+
 /// One process of a test program.
 pub(super) struct Job {
     pub(super) name: String,
@@ -38,12 +42,16 @@ pub(super) struct Lanes {
 }
 
 impl Lanes {
-    const FOR_TWO_CORES: Self = Self {
-        all: 3,
-        waiting: 2,
-        busy_alone: 2,
-        busy_beside: 1,
-    };
+    /// Gives each cluster a processor and its memory. A busy job has a thread for each processor, so their number does not grow.
+    fn fit(cores: usize, memory_gib: usize) -> Self {
+        let waiting = cores.min(memory_gib / GIB_PER_CLUSTER).clamp(1, MAX_CLUSTERS);
+        Self {
+            all: waiting + 1,
+            waiting,
+            busy_alone: 2,
+            busy_beside: 1,
+        }
+    }
 
     /// Reads `E2E_LANES`. Without that, jobs take turns on an existing cluster.
     pub(super) fn choose() -> Self {
@@ -53,7 +61,7 @@ impl Lanes {
             say(format!("E2E_LANES={text} is ignored: write a whole number"));
         }
         match asked.or(external::is_selected().then_some(1)) {
-            None => Self::FOR_TWO_CORES,
+            None => Self::fit(count_cores(), read_memory_gib()),
             Some(lanes) => Self {
                 all: lanes.max(1),
                 waiting: lanes.max(1),
@@ -83,6 +91,28 @@ impl Lanes {
         // A busy job goes first, so that the processors have work while the clusters wait.
         first_busy.filter(|_| busy < limit).or(first_waiting)
     }
+}
+
+fn count_cores() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
+}
+
+/// Returns the machine's memory, or the limit of its container if that is lower. Returns 0 if neither is known.
+fn read_memory_gib() -> usize {
+    // The first number of each file is the size, in KiB or in bytes.
+    let sizes = [
+        ("/proc/meminfo", 20),
+        ("/sys/fs/cgroup/memory.max", 30),
+        ("/sys/fs/cgroup/memory/memory.limit_in_bytes", 30),
+    ];
+    let sizes = sizes.into_iter().filter_map(|(file, shift)| {
+        let text = std::fs::read_to_string(file).ok()?;
+        let size = text
+            .split_whitespace()
+            .find_map(|word| word.parse::<usize>().ok())?;
+        Some(size >> shift)
+    });
+    sizes.min().unwrap_or_default()
 }
 
 /// Runs every job, whatever the end of the others, and calls `finish` with the place of each part when its last job has ended.
@@ -159,7 +189,7 @@ fn schedule_as_batch() {
 
 /// With `is_prefixed`, each line of output begins with the job's name.
 fn run_job(mut job: Job, is_prefixed: bool) -> Total {
-    if std::thread::available_parallelism().is_ok_and(|count| count.get() == 2) {
+    if count_cores() == 2 {
         set_default(&mut job.command, "RUST_TEST_THREADS", "3");
     }
     // With Go's default, Helm spends a quarter of its time in the garbage collector.
@@ -213,9 +243,25 @@ mod tests {
             ("b", "bb", None),
             ("", "w", None),
         ] {
-            let picked = Lanes::FOR_TWO_CORES.pick(&read(queue), &read(running));
+            let picked = Lanes::fit(2, 8).pick(&read(queue), &read(running));
             assert_eq!(picked, next, "{queue} beside {running}");
         }
+    }
+
+    #[test]
+    fn the_clusters_follow_the_cores_and_the_memory() {
+        for (cores, memory_gib, clusters) in [
+            (1, 8, 1),
+            (2, 7, 2),
+            (4, 15, 4),
+            (16, 7, 2),
+            (64, 256, 6),
+            (4, 0, 1),
+        ] {
+            let lanes = Lanes::fit(cores, memory_gib);
+            assert_eq!((lanes.waiting, lanes.all), (clusters, clusters + 1));
+        }
+        assert!(read_memory_gib() > 0);
     }
 
     #[test]
@@ -238,7 +284,7 @@ mod tests {
             vec![job("true", true), job("false", true)],
         ];
         let mut failures = Vec::new();
-        run(parts, Lanes::FOR_TWO_CORES, |part, total| {
+        run(parts, Lanes::fit(2, 8), |part, total| {
             failures.push((part, total.count.failed));
         });
         failures.sort_unstable();

@@ -1,10 +1,13 @@
-//! The named parts of the full suite. `unit` and `fake-api` have every test without `#[ignore]`, and the rows of the other
-//! parts select the rest. docs/src/testing.md says what each part needs.
+//! The named parts of the full suite. `quick`, `unit` and `fake-api` divide the tests without `#[ignore]`, and the rows of
+//! the other parts select the rest. docs/src/testing.md says what each part needs.
 
 use crate::tools::prebuilt::VERSION_VARIABLE;
+use crate::tools::programs::Program;
 
 /// The program of `e2e/tests`.
 pub(super) const SCENARIOS: &str = "scenarios";
+/// The program with only the scenarios of `cargo test-fast`.
+const LOCAL: &str = "local";
 /// Stands for every part with real programs, except that with a Tyk Gateway.
 pub(super) const CLUSTER: &str = "cluster";
 pub(super) const REAL_TYK: &str = "real-tyk";
@@ -20,9 +23,11 @@ pub(super) struct SuitePart {
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Members {
-    /// The tests in `src`, the doc tests, and [`UNIT_PROGRAMS`]. The simulator's crate belongs to other parts.
+    /// The tests of [`QUICK`], without the slow ones.
+    Quick,
+    /// The tests in `src`, the doc tests, and the rest of [`UNIT_PROGRAMS`]. The simulator's crate belongs to other parts.
     Unit,
-    /// All other programs.
+    /// The rest of all other programs.
     FakeApi,
     /// The optimised simulator, and these rows.
     Simulator(&'static [Row]),
@@ -30,7 +35,61 @@ pub(super) enum Members {
     Rows(&'static [Row]),
 }
 
-pub(super) const UNIT_PROGRAMS: [&str; 6] = ["pure", "translate", "decisions", "tyk_size", "crds", SCENARIOS];
+const UNIT_PROGRAMS: [&str; 7] = [
+    "pure",
+    "translate",
+    "decisions",
+    "tyk_size",
+    "crds",
+    SCENARIOS,
+    LOCAL,
+];
+
+/// `cargo test-fast` builds only these programs and [`LOCAL`].
+#[rustfmt::skip]
+pub(super) static QUICK: [Row; 4] = [
+    tests("framework", ""),
+    tests("pure", ""),
+    tests("garage", ""),
+    tests("tyk", "tyk_resources:: tyk_route:: tyk_extensions::matching:: tyk_extensions::filters:: tyk_extensions::protection::"),
+];
+/// These words in a name mark the sweeps, the bursts and the tests of size, which `quick` leaves to the next two parts.
+const SLOW: [&str; 7] = [
+    "crash", "killed", "burst", "hundred", "thousand", "grid::", "fuzz::",
+];
+
+/// Returns the row of [`QUICK`] for a program.
+pub(super) fn find_quick_row(program: &Program) -> Option<&'static Row> {
+    QUICK
+        .iter()
+        .find(|row| program.kind == "test" && row.program == program.name)
+}
+
+impl Members {
+    /// Returns the part that runs the tests of a program, except those of `quick`.
+    pub(super) fn of_program(program: &Program) -> Self {
+        if program.kind != "test" || UNIT_PROGRAMS.contains(&program.name.as_str()) {
+            Self::Unit
+        } else {
+            Self::FakeApi
+        }
+    }
+
+    /// Returns the one part that runs a test without `#[ignore]`.
+    pub(super) fn of_test(program: &Program, test: &str) -> Self {
+        let is_slow = SLOW.iter().any(|word| test.contains(word));
+        if !is_slow && find_quick_row(program).is_some_and(|row| row.selects(test)) {
+            Self::Quick
+        } else {
+            Self::of_program(program)
+        }
+    }
+}
+
+/// Whether a program runs the operator's binary on a cluster.
+pub(super) fn has_scenarios(program: &str) -> bool {
+    [SCENARIOS, LOCAL].contains(&program)
+}
 
 /// One process of a test program, and so one cluster.
 #[derive(Debug, PartialEq, Eq)]
@@ -39,6 +98,8 @@ pub(super) struct Row {
     pub(super) program: &'static str,
     /// The beginnings of the tests' names, with spaces between them. Empty selects the whole program.
     pub(super) prefixes: &'static str,
+    /// Whether it also takes the ignored tests that no prefix selects.
+    pub(super) has_all_ignored: bool,
     pub(super) variables: &'static [(&'static str, &'static str)],
     /// Whether it needs the processors all the time. The other rows mostly wait.
     pub(super) is_busy: bool,
@@ -53,6 +114,13 @@ impl Row {
         Self { variables, ..self }
     }
 
+    const fn with_all_ignored(self) -> Self {
+        Self {
+            has_all_ignored: true,
+            ..self
+        }
+    }
+
     const fn busy(self) -> Self {
         Self {
             is_busy: true,
@@ -65,6 +133,7 @@ const fn tests(program: &'static str, prefixes: &'static str) -> Row {
     Row {
         program,
         prefixes,
+        has_all_ignored: false,
         variables: &[],
         is_busy: false,
     }
@@ -76,18 +145,25 @@ const fn scenarios(prefixes: &'static str) -> Row {
 
 const WITHOUT_PODS: &str =
     "contract::foreign contract::hostile contract::requests contract::rights contract::conditions";
+/// The other stories of this program never start a Tyk Gateway.
+const ON_A_GATEWAY: Row = tests(
+    "tyk",
+    "tyk_extensions:: transparency:: tyk_route::real:: tyk_route::orphans:: tyk_route::second_tyk::",
+)
+.with_all_ignored();
 const PREBUILT_GARAGE: &[(&str, &str)] = &[("E2E_GARAGE", "2.2")];
 /// For scenarios that each start several servers, which miss their deadlines side by side on two processors.
 const IN_TURN: &[(&str, &str)] = &[("RUST_TEST_THREADS", "1")];
 
 /// From cheap to dear.
 #[rustfmt::skip]
-pub(super) static PARTS: [SuitePart; 18] = [
-    SuitePart { name: "unit", about: "pure functions, and what the manual says", members: Members::Unit },
-    SuitePart { name: "fake-api", about: "controllers and commands on servers inside the process", members: Members::FakeApi },
+pub(super) static PARTS: [SuitePart; 20] = [
+    SuitePart { name: "quick", about: "the main stories of the framework, Garage and Tyk, on servers inside the process", members: Members::Quick },
+    SuitePart { name: "unit", about: "pure functions, doc tests, the fuzzer and the tests of size", members: Members::Unit },
+    SuitePart { name: "fake-api", about: "the commands, Tyk's extensions, crash sweeps and bursts, on servers inside the process", members: Members::FakeApi },
     SuitePart { name: "local", about: "a bucket becomes a page through a real API server, Garage and Traefik", members: Members::Rows(&[
-        scenarios(WITHOUT_PODS).with(&[(VERSION_VARIABLE, "1.34")]),
-        scenarios("prebuilt::a_website_is_exposed_by_traefik_on_kubernetes_1_34 prebuilt::the_demo prebuilt::an_interrupted"),
+        tests(LOCAL, WITHOUT_PODS).with(&[(VERSION_VARIABLE, "1.34")]),
+        tests(LOCAL, "prebuilt::a_website_is_exposed_by_traefik_on_kubernetes_1_34 prebuilt::the_demo prebuilt::an_interrupted"),
     ]) },
     SuitePart { name: "render", about: "the chart's renderings, the alerts, the release script and the book", members: Members::Rows(&[
         scenarios("chart::assets chart::documents chart::queries chart::settings chart::signals chart::text").busy(),
@@ -111,8 +187,11 @@ pub(super) static PARTS: [SuitePart; 18] = [
         tests("tyk", "tyk_extensions::bypass_sets::").with(&[("BYPASS_SETS", "2000")]).busy(),
         tests("tyk", "tyk_extensions::differential::").with(&[("TYK_DIFFERENTIAL_SETS", "200")]).busy(),
     ]) },
-    SuitePart { name: "packages", about: "the operator from `cargo install`, of the packages and of a git URL", members: Members::Rows(&[
-        scenarios("installed::").busy(),
+    SuitePart { name: "packages", about: "the operator from `cargo install` of the packages", members: Members::Rows(&[
+        scenarios("installed::an_operator_from_the_packages").busy(),
+    ]) },
+    SuitePart { name: "git-url", about: "the operator from `cargo install` of a git URL", members: Members::Rows(&[
+        scenarios("installed::an_operator_from_a_git_url").busy(),
     ]) },
     SuitePart { name: "storage", about: "buckets, keys, restores and upgrades on Garage 2.5", members: Members::Rows(&[
         tests("garage_real", ""),
@@ -120,7 +199,7 @@ pub(super) static PARTS: [SuitePart; 18] = [
         scenarios("upgrade::"),
         scenarios("garage_nodes::").with(IN_TURN),
         scenarios("awkward_sites::").with(&[(VERSION_VARIABLE, "1.34")]),
-        scenarios("awkward_sites::").with(&[(VERSION_VARIABLE, "1.34"), ("E2E_GARAGE", "2.2")]),
+        scenarios("awkward_sites::").with(&[(VERSION_VARIABLE, "1.34"), ("E2E_GARAGE", "2.2"), ("E2E_AWKWARD_SPECS", "50")]),
         scenarios("previews::").with(&[(VERSION_VARIABLE, "1.34")]),
         scenarios("previews::").with(&[(VERSION_VARIABLE, "1.34"), ("E2E_GARAGE", "2.2"), ("E2E_PREVIEWS", "5")]),
         scenarios("buckets:: cluster::garage"),
@@ -173,6 +252,7 @@ pub(super) static PARTS: [SuitePart; 18] = [
         scenarios("tyk_rollback::"),
         scenarios("tyk_many_sites::").with(PREBUILT_GARAGE).busy(),
         scenarios("site_changes::a_rollback"),
+        scenarios("tyk_documents::").with(IN_TURN),
         scenarios("tyk_protected::"),
         scenarios("tyk_providers::"),
         scenarios("login::on_tyk"),
@@ -182,7 +262,7 @@ pub(super) static PARTS: [SuitePart; 18] = [
         scenarios("odd_clusters::"),
         scenarios("tyk_migration::"),
         scenarios("tyk_production::"),
-        tests("tyk", "").busy(),
+        ON_A_GATEWAY.busy(),
         tests("sync", "real::"),
         tests("gateway_contract", ""),
         scenarios("tyk_managed::"),
@@ -202,7 +282,7 @@ impl SuitePart {
         word == self.name
             || word == CLUSTER
                 && self.name != REAL_TYK
-                && self.rows().iter().any(|row| row.program == SCENARIOS)
+                && self.rows().iter().any(|row| has_scenarios(row.program))
     }
 }
 
@@ -217,7 +297,7 @@ pub(super) fn is_repeated_on_tyk(program: &str) -> bool {
 
 /// Returns the parts with a row that selects a scenario.
 pub(super) fn find_parts(scenario: &str) -> Vec<&'static str> {
-    let selects = |row: &Row| row.program == SCENARIOS && row.selects(scenario);
+    let selects = |row: &Row| has_scenarios(row.program) && row.selects(scenario);
     PARTS
         .iter()
         .filter(|part| part.rows().iter().any(selects))
@@ -242,6 +322,57 @@ mod tests {
         let release: Value = serde_saphyr::from_str(&read("release.yaml")).unwrap();
         assert_eq!(release["jobs"]["suite"]["uses"], "./.github/workflows/suite.yaml");
         assert_eq!(release["jobs"]["gates"]["needs"], json!(["suite"]));
+    }
+
+    #[test]
+    fn ci_runs_the_fast_command_and_the_other_parts_up_to_smoke() {
+        let read_after = |file: &str, start: &str| {
+            let text = std::fs::read_to_string(repository().join(file)).unwrap();
+            let (_, rest) = text.split_once(start).unwrap();
+            rest.split(['"', '}', '\n']).next().unwrap().to_owned()
+        };
+        assert!(read_after(".ci/run", "\n    cargo test-fast").starts_with(" 2>&1"));
+        let fast = read_after(".cargo/config.toml", "test --lean ");
+        let further = read_after(".ci/run", "cargo test-all --lean ${CI_TIERS:-");
+        let mut named: Vec<_> = fast.split(' ').chain(further.split(' ')).collect();
+        let names = PARTS.iter().map(|part| part.name);
+        let mut expected: Vec<_> = names.take_while(|name| *name != "sim").collect();
+        named.sort_unstable();
+        expected.sort_unstable();
+        assert_eq!(named, expected);
+    }
+
+    #[test]
+    fn a_test_that_is_not_quick_stays_in_the_part_of_its_program() {
+        for (kind, name, test, part) in [
+            ("test", "garage", "exposure::routes::serves", Members::Quick),
+            ("test", "garage", "exposure::crash::recovers", Members::FakeApi),
+            ("test", "tyk", "new::serves", Members::FakeApi),
+            ("test", "pure", "fuzz::holds", Members::Unit),
+            ("test", "new", "serves", Members::FakeApi),
+            ("lib", "garage", "decides", Members::Unit),
+        ] {
+            let program = Program {
+                folder: String::new(),
+                name: name.to_owned(),
+                kind: kind.to_owned(),
+                path: name.into(),
+            };
+            assert_eq!(Members::of_test(&program, test), part, "{name} {test}");
+        }
+    }
+
+    #[test]
+    fn real_tyk_selects_each_file_whose_stories_can_use_a_gateway() {
+        let mut grep = crate::base::sh::command("grep", ["-rlE", r"on_each_tyk|\bReal::", "."]);
+        grep.current_dir(repository().join("controllers/routewright/tests/tyk"));
+        for file in crate::base::sh::run(grep).unwrap().lines() {
+            let module = file
+                .trim_start_matches("./")
+                .replace(".rs", "/")
+                .replace('/', "::");
+            assert!(ON_A_GATEWAY.selects(&module), "add {module} to ON_A_GATEWAY");
+        }
     }
 
     #[test]

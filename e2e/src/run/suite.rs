@@ -272,7 +272,7 @@ mod tests {
             ("fake-api -- unit", "fake-api|unit"),
             (
                 "cluster",
-                "local render mistakes smoke packages storage websites install neighbours guides gateways outages api-server|",
+                "local render mistakes smoke packages git-url storage websites install neighbours guides gateways outages api-server|",
             ),
         ] {
             assert_eq!(parse(line, true), expected);

@@ -5,6 +5,7 @@ mod specs;
 
 use std::collections::BTreeMap;
 
+use routewright_e2e::base::env::read_variable;
 use routewright_e2e::base::s3::Key;
 use routewright_e2e::base::sh;
 use routewright_e2e::install::garage::{ADMIN, Garage, GarageOptions, WEB};
@@ -13,7 +14,7 @@ use routewright_e2e::scenario::stage::Stage;
 use routewright_e2e::{Error, Result, Scenario, scenario};
 use serde_json::{Value, json};
 
-/// The specs that must pass the API server, and so reach the operator.
+/// The specs that must pass the API server, and so reach the operator. `E2E_AWKWARD_SPECS` gives another number.
 const SPECS: usize = 500;
 /// The specs replace each other in this many buckets.
 const BUCKETS: usize = 25;
@@ -252,11 +253,13 @@ async fn no_spec_ends_garage_or_the_site_of_a_neighbour() {
         }
         // When their specs change, then Garage answers every request
         let (mut seeds, mut tally) = (0.., BTreeMap::new());
-        for _ in 0..SPECS.div_ceil(BUCKETS) {
+        let specs = read_variable("E2E_AWKWARD_SPECS").map_or(SPECS, |text| text.parse().unwrap());
+        let rounds = specs.div_ceil(BUCKETS);
+        for _ in 0..rounds {
             tenants.play_round(&mut seeds, &mut tally).await?;
         }
         sh::say(format!(
-            "{SPECS} of {} specs were admitted: {tally:?}",
+            "{specs} of {} specs were admitted: {tally:?}",
             seeds.start
         ));
         // And the specs and requests have reached each kind of answer
@@ -270,7 +273,7 @@ async fn no_spec_ends_garage_or_the_site_of_a_neighbour() {
             "404",
             "416",
         ] {
-            assert!(tally.get(outcome) >= Some(&20), "{outcome}: {tally:?}");
+            assert!(tally.get(outcome) >= Some(&rounds), "{outcome}: {tally:?}");
         }
         // And an adoption brings no such value along
         check_adoption(&tenants).await?;

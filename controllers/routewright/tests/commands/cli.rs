@@ -418,18 +418,21 @@ async fn a_missing_right_is_named_until_it_is_given() {
         .await;
 }
 
-#[cfg(target_os = "linux")]
 #[test]
-#[cfg_attr(not(feature = "jemalloc"), ignore = "needs the feature jemalloc")]
-fn the_allocator_has_its_settings_without_any_help_of_the_build() {
-    let mut version = program(None, &["version"]);
-    let output = version
-        .env("_RJEM_MALLOC_CONF", "confirm_conf:true")
-        .output()
-        .unwrap();
-    let told = String::from_utf8(output.stderr).unwrap();
-    assert!(
-        told.contains("global variable malloc_conf): \"narenas:1,tcache_max:1024,dirty_decay_ms:1000\""),
-        "{told}"
-    );
+fn version_prints_the_stored_format_that_the_manual_describes() {
+    let print = |words: &[&str]| String::from_utf8(program(None, words).output().unwrap().stdout).unwrap();
+    let build: serde_json::Value = serde_json::from_str(&print(&["version", "-o", "json"])).unwrap();
+    let format = build["storedFormat"].as_u64().unwrap();
+    assert!(print(&["version"]).ends_with(&format!("\nstored format {format}\n")));
+
+    let book = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/src");
+    let formats = fs::read_to_string(book.join("reference/stored-formats.md")).unwrap();
+    assert!(formats.contains(&format!("This version writes format {format},")));
+    let notes = fs::read_to_string(book.join("how-to/upgrade-notes.md")).unwrap();
+    for earlier in 1..format {
+        assert!(
+            notes.contains(&format!("\n## From format {earlier}\n")),
+            "{earlier}"
+        );
+    }
 }

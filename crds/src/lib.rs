@@ -30,6 +30,7 @@ pub mod grant;
 pub mod key;
 mod managed;
 mod object;
+mod openapi;
 mod parent;
 pub mod reference;
 pub mod rules;

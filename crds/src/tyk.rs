@@ -306,6 +306,7 @@ pub struct OperatorContextStatus {
 )]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-preserve-unknown-fields" = true))]
+#[schemars(transform = crate::site::add_fields::<crate::openapi::DefinitionAdditions>)]
 pub struct TykOasApiDefinitionSpec {
     /// Where the document is.
     #[serde(rename = "tykOAS")]

@@ -264,8 +264,8 @@ async fn a_large_document_for_many_apis_is_refused_before_it_takes_memory() {
         (
             16,
             16,
-            50_000,
-            "ConfigMap t/d, key k: has 100063 bytes as JSON without white space, 65536 are the most",
+            150_000,
+            "ConfigMap t/d, key k: still has 300063 bytes without the parts that Tyk does not need, 262144 are the most",
         ),
         (
             16,

@@ -16,6 +16,7 @@
 //!
 //! The other folders serve several of these. `access` decides about authentication, policies and keys. `contexts` turns an
 //! OperatorContext into a client. `data_plane` knows the settings and Pods of Tyk, and `installation` the operator's flags.
+//! `openapi` prepares the operations and schemas of a definition's document.
 
 pub mod access;
 pub mod annotation;
@@ -28,6 +29,7 @@ pub mod installation;
 pub mod metrics;
 pub mod model;
 pub mod objects;
+pub mod openapi;
 pub mod sync;
 pub mod translate;
 pub mod verdict;

@@ -124,13 +124,30 @@ fn list(shared: &Shared) -> Reply {
 }
 
 fn get(shared: &Shared, id: &str) -> Reply {
-    match shared.state().loaded.get(id) {
-        Some(api) => Reply {
-            status: 200,
-            body: Body::Raw(api.shown(&shared.listen).to_string()),
-        },
-        None => Reply::error(404, MISSING),
+    let state = shared.state();
+    let Some(shown) = state.loaded.get(id).map(|api| api.shown(&shared.listen)) else {
+        return Reply::error(404, MISSING);
+    };
+    if shown
+        .get("components")
+        .is_some_and(|components| is_endless(shown, components, 0))
+    {
+        return Reply::error(500, "Tyk would end here with a stack overflow");
     }
+    Reply {
+        status: 200,
+        body: Body::Raw(shown.to_string()),
+    }
+}
+
+/// Tyk answers a read by id from a copy in which it follows each reference.
+fn is_endless(root: &Value, value: &Value, depth: usize) -> bool {
+    let target = value
+        .get("$ref")
+        .and_then(|reference| root.pointer(reference.as_str()?.strip_prefix('#')?));
+    let fields = value.as_object().into_iter().flat_map(|fields| fields.values());
+    let mut inner = fields.chain(value.as_array().into_iter().flatten()).chain(target);
+    depth > 400 || inner.any(|inner| is_endless(root, inner, depth + 1))
 }
 
 fn write(shared: &Shared, id: &str, document: Value, action: &str) -> Reply {

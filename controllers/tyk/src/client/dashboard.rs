@@ -335,6 +335,7 @@ fn read_list(list: &mut dyn Read) -> Result<Vec<Listed>, serde_json::Error> {
     let listed = |id| Listed {
         id,
         signed: Signed::NotShown,
+        hazard: None,
     };
     Ok(ids.map(listed).collect())
 }

@@ -4,23 +4,27 @@
 use std::io::Read;
 
 use async_trait::async_trait;
+use parking_lot::Mutex;
 use reqwest::{Method, header::HeaderName};
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Map, Value};
+use tokio::sync::RwLock;
 
 use super::{
     super::{
-        translate::{Owner, stamp::OWNER},
+        translate::{EXTENSION, ID, Owner},
         verdict::Mode,
     },
     Bundle, KeyApi, Listed, Signed, StoredCertificate, TykClient, TykError,
     TykErrorClass::{Failing, Unreachable},
+    UNKNOWN_ID,
     call::Call,
     certificates::CertificateStore,
+    hazards::Hazards,
     http::{Access, Dial, Http, MayWrite, Pools},
     policies::PolicyApi,
 };
-use crate::metrics::TykMeter;
+use crate::{metrics::TykMeter, openapi::is_hazardous};
 
 const APIS: &str = "/tyk/apis/oas";
 const CERTIFICATES: &str = "/tyk/certs";
@@ -30,6 +34,9 @@ const DIGEST_LENGTH: usize = 64;
 /// A client of one gateway, or of several behind one address.
 pub struct GatewayClient {
     http: Http,
+    hazards: Mutex<Hazards>,
+    /// The search for hazards runs alone: Tyk edits each document that it shows, and takes no lock for that.
+    reading: RwLock<()>,
 }
 
 impl GatewayClient {
@@ -46,6 +53,8 @@ impl GatewayClient {
         let header = HeaderName::from_static("x-tyk-authorization");
         Ok(Self {
             http: Http::new(pools, access, header, Mode::OpenSource, may_write, meter)?,
+            hazards: Mutex::default(),
+            reading: RwLock::default(),
         })
     }
 
@@ -56,6 +65,38 @@ impl GatewayClient {
     pub fn dial(mut self, pools: &Pools, access: &Access, dial: &Dial) -> Result<Self, TykError> {
         self.http.dial(pools, access.insecure, dial)?;
         Ok(self)
+    }
+
+    /// Answers a read from the list if the document is a hazard. Returns `None` if it can be read by its id.
+    async fn read_hazard(&self, id: &str) -> Option<Result<Option<Value>, TykError>> {
+        let _alone = self.reading.write().await;
+        if !self.hazards.lock().needs_list(id) {
+            return None;
+        }
+        match self.fetch_list().await {
+            Ok(all) => {
+                let hazard = all
+                    .into_iter()
+                    .find(|one| one.id == id)
+                    .and_then(|one| one.hazard);
+                self.hazards
+                    .lock()
+                    .has(id)
+                    .then(|| Ok(hazard.map(|document| *document)))
+            }
+            Err(error) => {
+                self.hazards.lock().record_failed_list();
+                Some(Err(error))
+            }
+        }
+    }
+
+    async fn fetch_list(&self) -> Result<Vec<Listed>, TykError> {
+        let call = Call::new("list", Method::GET, APIS);
+        let listed = self
+            .http
+            .fetch_list(call, read_list, "Tyk OAS documents", self.http.deadline());
+        listed.await.inspect(|all| self.hazards.lock().record_list(all))
     }
 
     fn store<'a>(&'a self, id: &'a str) -> CertificateStore<'a> {
@@ -74,32 +115,22 @@ fn find_org(id: &str) -> &str {
         .unwrap_or_default()
 }
 
-/// The used fields of a document in a list.
+/// A document in a list. Only one at a time is whole in memory.
 #[derive(Deserialize)]
-struct ListedDocument {
-    #[serde(rename = "x-routewright-owner")]
-    owner: Option<Value>,
-    #[serde(rename = "x-tyk-api-gateway")]
-    extension: Option<ListedExtension>,
-}
+#[serde(from = "Map<String, Value>")]
+struct ListedDocument(Option<Listed>);
 
-#[derive(Deserialize)]
-struct ListedExtension {
-    info: Option<Info>,
-}
-
-#[derive(Deserialize)]
-struct Info {
-    id: Option<String>,
-}
-
-impl ListedDocument {
-    fn listed(self) -> Option<Listed> {
-        let id = self.extension?.info?.id?;
-        let document = self.owner.map(|owner| Value::from_iter([(OWNER, owner)]));
-        let owner = document.and_then(|document| Owner::of(&document));
-        let signed = owner.map_or(Signed::Not, Signed::By);
-        Some(Listed { id, signed })
+impl From<Map<String, Value>> for ListedDocument {
+    fn from(root: Map<String, Value>) -> Self {
+        let document = Value::Object(root);
+        let id = document
+            .get(EXTENSION)
+            .and_then(|own| own.pointer("/info/id")?.as_str());
+        Self(id.map(str::to_owned).map(|id| Listed {
+            signed: Owner::of(&document).map_or(Signed::Not, Signed::By),
+            hazard: (id.starts_with(ID) && is_hazardous(&document)).then(|| Box::new(document)),
+            id,
+        }))
     }
 }
 
@@ -109,7 +140,7 @@ fn read_list(list: &mut dyn Read) -> Result<Vec<Listed>, serde_json::Error> {
     Ok(shown
         .into_iter()
         .flatten()
-        .filter_map(ListedDocument::listed)
+        .filter_map(|document| document.0)
         .collect())
 }
 
@@ -127,8 +158,23 @@ impl TykClient for GatewayClient {
         if let Some(policy) = PolicyApi::of(&self.http, id) {
             return policy.get().await;
         }
+        let is_route = id.starts_with(ID) && id != UNKNOWN_ID;
+        let needs_list = is_route && self.hazards.lock().needs_list(id);
+        if needs_list && let Some(answer) = Box::pin(self.read_hazard(id)).await {
+            return answer;
+        }
         let call = Call::new("get", Method::GET, format!("{APIS}/{id}"));
-        let answer = self.http.call(&call, self.http.deadline()).await?;
+        // A probe must not wait for a list.
+        let _shared = if is_route {
+            Some(self.reading.read().await)
+        } else {
+            None
+        };
+        let answer = self.http.call(&call, self.http.deadline()).await;
+        if is_route && answer.as_ref().is_err_and(|error| error.class == Unreachable) {
+            self.hazards.lock().record_lost_read();
+        }
+        let answer = answer?;
         match answer.is_not_found() {
             true => Ok(None),
             false => self.http.read_document(&call, &answer).map(Some),
@@ -136,10 +182,8 @@ impl TykClient for GatewayClient {
     }
 
     async fn list(&self) -> Result<Vec<Listed>, TykError> {
-        let call = Call::new("list", Method::GET, APIS);
-        self.http
-            .fetch_list(call, read_list, "Tyk OAS documents", self.http.deadline())
-            .await
+        let _shared = self.reading.read().await;
+        self.fetch_list().await
     }
 
     async fn list_policies(&self) -> Result<Vec<Listed>, TykError> {
@@ -153,6 +197,10 @@ impl TykClient for GatewayClient {
     async fn write_document(&self, id: &str, document: &Value, exists: bool) -> Result<(), TykError> {
         if let Some(policy) = PolicyApi::of(&self.http, id) {
             return policy.write(document).await;
+        }
+        // The copy of an API that a route keeps is not prepared again.
+        if is_hazardous(document) {
+            self.hazards.lock().add(id);
         }
         let body = document.to_string();
         let verb = if exists { "update" } else { "create" };
@@ -209,6 +257,7 @@ impl TykClient for GatewayClient {
         call.long = true;
         let (began, until) = (tokio::time::Instant::now(), self.http.reload_deadline());
         let result = self.http.require_success(&call, until).await;
+        self.hazards.lock().record_reload();
         match &result {
             Ok(_) => self.http.record_reload(began.elapsed()),
             Err(error) if error.class == Unreachable && tokio::time::Instant::now() >= until => {

@@ -15,6 +15,7 @@ mod call;
 mod certificates;
 pub mod dashboard;
 pub mod gateway;
+mod hazards;
 pub mod http;
 mod keys;
 mod list;
@@ -53,6 +54,8 @@ pub struct Listed {
     pub id: String,
     /// Its owner.
     pub signed: Signed,
+    /// The document, if a read by its id could end the gateway.
+    pub hazard: Option<Box<Value>>,
 }
 
 /// Certificate chain and private key as PEM, to be uploaded. Not shown by `Debug`.

@@ -40,7 +40,11 @@ fn read_list(list: &mut dyn Read) -> Result<Vec<Listed>, serde_json::Error> {
     let describe = |policy: Value| {
         let id = format!("{POLICY_ID}{}", policy.get("id")?.as_str()?);
         let signed = Owner::of(&wrap(policy)).map_or(Signed::Not, Signed::By);
-        Some(Listed { id, signed })
+        Some(Listed {
+            id,
+            signed,
+            hazard: None,
+        })
     };
     Ok(shown.into_iter().flatten().filter_map(describe).collect())
 }

@@ -37,6 +37,7 @@ pub const REASONS: &[&str] = &[
     "AddressNotAssigned",
     "AddressNotUsable",
     "AttachmentConflict",
+    "AuthenticationRemoved",
     "BackendNotFound",
     "BaseDocumentInvalid",
     "BaseDocumentUnresolved",

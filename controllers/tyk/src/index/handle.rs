@@ -15,6 +15,7 @@ use super::{
     confirmations::ServedVerdicts,
     inbox::Inbox,
     readiness::GatedModel,
+    refusals::{Refusals, RefusedDocument},
     watches::Caches,
 };
 use crate::{
@@ -55,6 +56,8 @@ pub(super) struct IndexShared {
     pub(super) caches: Option<Caches>,
     /// Lock this after `state`.
     pub(super) served: Mutex<ServedVerdicts>,
+    /// Lock this after `state`.
+    refusals: Mutex<Refusals>,
     pub(super) cluster: Arc<OnceLock<String>>,
 }
 
@@ -67,6 +70,7 @@ impl Index {
             inbox: Inbox::default(),
             caches,
             served: Mutex::default(),
+            refusals: Mutex::default(),
             cluster: Arc::new(cluster.map(OnceLock::from).unwrap_or_default()),
         }))
     }
@@ -119,9 +123,14 @@ impl Index {
     /// The verdict for a TykOasApiDefinition; `None` if it is not found or has no targetRefs.
     pub fn definition(&self, key: &Key) -> Answer<DefinitionVerdict> {
         let cached = |caches: &Caches| cached_revision(&caches.definitions, key);
-        self.query(Kind::TykOasApiDefinition, key, cached, |model| {
+        let mut answer = self.query(Kind::TykOasApiDefinition, key, cached, |model| {
             model.definition(key)
-        })
+        });
+        if let Answer::Known(verdict) = &mut answer {
+            let state = self.0.state.lock();
+            self.0.refusals.lock().amend(state.model(), key, verdict);
+        }
+        answer
     }
 
     /// Returns an AuthenticationFilter as the model has read it.
@@ -275,6 +284,12 @@ impl Index {
     /// Reports the Gateways through which a route could not be served; see [`crate::model::Input::Failing`].
     pub(crate) fn report_failing(&self, route: &Key, gateways: BTreeSet<Key>) {
         let changes = self.0.state.lock().fail(route, gateways);
+        self.notify_listeners(&changes);
+    }
+
+    /// Reports whether Tyk has refused the document of a route's definition.
+    pub(crate) fn report_refused(&self, route: &Key, refused: Option<RefusedDocument>) {
+        let changes = self.0.refusals.lock().record(route, refused);
         self.notify_listeners(&changes);
     }
 

@@ -12,6 +12,7 @@ mod ingest;
 mod packed;
 mod partners;
 mod readiness;
+mod refusals;
 mod served;
 pub mod watches;
 
@@ -21,4 +22,5 @@ pub use cached::{
 pub use handle::{Answer, ChangeListener, Index};
 pub use ingest::Feeding;
 pub(crate) use partners::Succession;
+pub(crate) use refusals::RefusedDocument;
 pub use watches::Caches;

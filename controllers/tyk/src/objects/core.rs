@@ -207,7 +207,7 @@ impl Secret {
 const MOST_BYTES_PER_MAP: usize = 2 << 20;
 
 impl ConfigMap {
-    /// Reads a ConfigMap. Only values that look like a Tyk OAS document are parsed; for any other value, and for an
+    /// Reads a ConfigMap. Only values that look like an OpenAPI document are parsed; for any other value, and for an
     /// invalid document, the reason is kept.
     pub fn decode(value: &Value) -> Result<Self, DecodeError> {
         let mut map = Self {
@@ -215,21 +215,17 @@ impl ConfigMap {
             ..Self::default()
         };
         let values = |name: &str| value.get(name).and_then(Value::as_object).into_iter().flatten();
-        for (name, _) in values("binaryData") {
-            map.documents.insert(
-                name.clone(),
-                Err("is binary, not a JSON or YAML document".to_owned()),
-            );
-        }
         let bundle = value.pointer("/data/ca.crt").and_then(Value::as_str);
         map.authorities = bundle.map(tls::parse_authorities);
         let mut bytes = 0;
-        for (name, text) in values("data") {
+        let texts = values("data").map(|entry| (entry, false));
+        for ((name, text), is_binary) in values("binaryData").map(|entry| (entry, true)).chain(texts) {
             let parsed = match text.as_str() {
                 None => Err("is no text".to_owned()),
                 Some(_) if bytes > MOST_BYTES_PER_MAP => Err(format!(
                     "follows over {MOST_BYTES_PER_MAP} bytes of documents: move it to another ConfigMap"
                 )),
+                Some(text) if is_binary => document::parse_binary(text),
                 Some(text) => document::parse(text),
             };
             bytes += parsed.as_ref().map_or(0, document::Document::bytes);

@@ -21,8 +21,19 @@ pub struct TykOasApiDefinition {
     pub(crate) route_owned: Vec<String>,
     /// The names in spec.jwtAuth.defaultPoliciesRef.
     pub(crate) jwt_policies: Vec<String>,
+    /// spec.openAPI
+    pub(crate) open_api: Option<OpenApiOptions>,
     /// Fields that do not decode.
     pub problems: Vec<Problem>,
+}
+
+/// How a generated document is read.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OpenApiOptions {
+    /// spec.openAPI.validateRequests
+    pub validates: bool,
+    /// spec.openAPI.basePath
+    pub base_path: Option<String>,
 }
 
 /// An object that a definition is attached to, in the definition's namespace.
@@ -78,6 +89,8 @@ impl TykOasApiDefinition {
             namespace: non_empty(reference.namespace),
             key: non_empty(reference.key_name),
         });
+        spec.field("tykOAS")
+            .forbid("openAPI", "belongs directly below spec");
         for (name, at) in spec.entries() {
             match name {
                 // The connection is that of the class; categories are a matter of the Dashboard's lists.
@@ -90,6 +103,9 @@ impl TykOasApiDefinition {
                         .field("defaultPoliciesRef")
                         .read_each(|entry| read_policy(entry, own));
                 }
+                "openAPI" => self.open_api = Some(read_options(at)),
+                _ if name.eq_ignore_ascii_case("openAPI") => at.refuse("is spelt openAPI"),
+                "validateRequests" | "basePath" => at.refuse("belongs below spec.openAPI"),
                 "customDomain" => self.route_owned.push(at.to_string()),
                 _ if NOT_WITH_TARGETS.contains(&name) => {
                     at.refuse("is not supported together with targetRefs; put the setting into the document");
@@ -97,6 +113,21 @@ impl TykOasApiDefinition {
                 _ => at.refuse("is not supported together with targetRefs; remove the field"),
             }
         }
+    }
+}
+
+fn read_options(at: Field<'_>) -> OpenApiOptions {
+    at.forbid_unknown(&["validateRequests", "basePath"]);
+    let base_path: Option<String> = at.field("basePath").decode();
+    if base_path.as_ref().is_some_and(|path| !path.starts_with('/')) {
+        at.forbid("basePath", "must begin with /");
+    }
+    OpenApiOptions {
+        validates: at
+            .field("validateRequests")
+            .decode::<Option<bool>>()
+            .unwrap_or(true),
+        base_path,
     }
 }
 

@@ -1,19 +1,20 @@
-//! Documents of attached definitions, out of the values of a ConfigMap: JSON or YAML, parsed only where it looks like a
-//! Tyk OAS document. Errors give a place and never quote content.
+//! Documents of attached definitions, out of the values of a ConfigMap: JSON or YAML, parsed only where it looks like an
+//! OpenAPI document. Errors give a place and never quote content.
 //!
 //! Every document is bounded in bytes and in depth. As a parsed value it takes up to a hundred times the memory of its
 //! text, and each API of a route is made from it: so the text is what is kept, and it is parsed where an API is made.
 
 use std::{fmt, sync::Arc};
 
+use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::Value;
 
 use super::{problem::Quoted, text::token};
 
-/// The most bytes that a document may have as JSON without white space.
-pub const MOST_BYTES: usize = 64 * 1024;
-/// The most bytes of a text that is parsed: white space, comments and the like may be three times the document.
-const MOST_TEXT: usize = 4 * MOST_BYTES;
+/// The most bytes of a text that is parsed, which is all that a ConfigMap holds.
+const MOST_TEXT: usize = 1 << 20;
+/// The most parts that the aliases of a YAML document may repeat.
+const MOST_REPLAYS: usize = 64 << 10;
 /// How many times larger than its text a YAML document may become through aliases.
 const MOST_GROWTH: usize = 8;
 /// How deep objects and lists may be nested.
@@ -31,7 +32,11 @@ impl Document {
 
     /// Whether it passes a claim to the backend.
     pub(crate) fn has_claims(&self) -> bool {
-        self.0.contains(CLAIM)
+        self.mentions(CLAIM)
+    }
+
+    pub(crate) fn mentions(&self, text: &str) -> bool {
+        self.0.contains(text)
     }
 
     /// Its size in bytes.
@@ -98,8 +103,12 @@ pub(crate) fn fold_key(key: &str) -> String {
 
 /// Parses a text as a document. The error says why the text is not a document.
 pub(super) fn parse(text: &str) -> Result<Document, String> {
-    if !text.contains(EXTENSION) {
-        return Err(format!("has no {EXTENSION} object"));
+    let text = text.trim_start_matches('\u{feff}');
+    if [EXTENSION, "openapi", "swagger"]
+        .iter()
+        .all(|key| !text.contains(key))
+    {
+        return Err(format!("has no {EXTENSION} object, and is no OpenAPI document"));
     }
     if text.len() > MOST_TEXT {
         return Err(format!(
@@ -115,24 +124,38 @@ pub(super) fn parse(text: &str) -> Result<Document, String> {
     if !value.is_object() {
         return Err("is no object".to_owned());
     }
-    if let Some((path, token)) = find_forbidden_token(&value) {
-        let hint = if token == "$tyk_" { PASSED_HINT } else { "" };
-        return Err(format!(
-            "{path} must not hold {token:?}, which Tyk replaces by a value of its own{hint}"
-        ));
+    if value.get("swagger").is_some() {
+        return Err("is Swagger 2, and Tyk takes only OpenAPI 3.0 and 3.1: generate one of those, or convert the document".to_owned());
     }
+    // A token in a description is harmless, so the other parts are checked once they are prepared.
+    check_tokens(&Value::from_iter(
+        value.get(EXTENSION).map(|own| (EXTENSION, own.clone())),
+    ))?;
     if depth(&value) > MOST_DEPTH {
         return Err(format!("is nested more than {MOST_DEPTH} levels deep"));
     }
-    let document = Document::from(value);
-    if document.bytes() > MOST_BYTES {
-        return Err(format!(
-            "has {} bytes as JSON without white space, {MOST_BYTES} are the most: leave out what Tyk does not need, such as \
-             examples and descriptions",
-            document.bytes()
-        ));
-    }
-    Ok(document)
+    Ok(value.into())
+}
+
+/// Parses a value of `binaryData`. kubectl puts a file in UTF-16 there, as Windows PowerShell writes it.
+pub(super) fn parse_binary(encoded: &str) -> Result<Document, String> {
+    let bytes = STANDARD.decode(encoded).unwrap_or_default();
+    let text = bytes.strip_prefix(&[0xff, 0xfe]).and_then(|rest| {
+        let units = rest.as_chunks().0.iter().copied().map(u16::from_le_bytes);
+        char::decode_utf16(units).collect::<Result<String, _>>().ok()
+    });
+    parse(&text.ok_or("is binary, not a JSON or YAML document: save it as UTF-8")?)
+}
+
+/// Refuses a document with a substitution token, and names its place.
+pub(crate) fn check_tokens(document: &Value) -> Result<(), String> {
+    let Some((path, token)) = find_forbidden_token(document) else {
+        return Ok(());
+    };
+    let hint = if token == "$tyk_" { PASSED_HINT } else { "" };
+    Err(format!(
+        "{path} must not hold {token:?}, which Tyk replaces by a value of its own{hint}"
+    ))
 }
 
 /// Tells JSON from YAML in flow style. A text whose first key has quotes is meant as JSON, and YAML would hide its mistakes.
@@ -152,17 +175,19 @@ fn parse_json(text: &str) -> Result<Value, String> {
 }
 
 fn parse_yaml(text: &str) -> Result<Value, String> {
-    serde_saphyr::from_str_with_options(text, limit_aliases(text.len())).map_err(|error| explain_yaml(&error))
+    serde_saphyr::from_str_with_options(text, choose_options(text)).map_err(|error| explain_yaml(&error))
 }
 
-/// Bounds the expansion of aliases in a text of this length.
-fn limit_aliases(length: usize) -> serde_saphyr::Options {
-    let most = MOST_GROWTH * length;
+/// Bounds the expansion of aliases in a text.
+fn choose_options(text: &str) -> serde_saphyr::Options {
+    let most = MOST_GROWTH * text.len();
     serde_saphyr::options! {
+        // Generators write the names `y` and `n` without quotes, and people write `enabled: yes`.
+        strict_booleans: !text.contains(EXTENSION),
         budget: serde_saphyr::budget! {
-            max_events: MOST_TEXT, max_depth: MOST_DEPTH, max_total_scalar_bytes: most.min(MOST_TEXT)
+            max_events: MOST_TEXT, max_nodes: MOST_TEXT, max_depth: MOST_DEPTH, max_total_scalar_bytes: most.min(MOST_TEXT)
         },
-        alias_limits: serde_saphyr::alias_limits! { max_total_replayed_events: most.min(MOST_BYTES) },
+        alias_limits: serde_saphyr::alias_limits! { max_total_replayed_events: most.min(MOST_REPLAYS) },
     }
 }
 
@@ -279,7 +304,7 @@ mod tests {
     fn what_is_no_document_is_told_with_its_place_and_without_its_content() {
         for (text, says) in [
             ("hello", "has no x-tyk-api-gateway object"),
-            ("openapi: 3.0.3", "has no x-tyk-api-gateway object"),
+            ("swagger: '2.0'", "is Swagger 2"),
             (
                 "{\"x-tyk-api-gateway\": {},\n\"password\" \"hunter2\"}",
                 "is no valid JSON (line 2, column 12)",
@@ -336,18 +361,10 @@ mod tests {
     fn a_document_is_bounded_in_bytes_and_depth() {
         let of = |pad: usize| format!("{{\"x-pad\":\"{}\",\"x-tyk-api-gateway\":{{}}}}", "a".repeat(pad));
         let frame = of(0).len();
-        assert_eq!(parse(&of(MOST_BYTES - frame)).unwrap().bytes(), MOST_BYTES);
-        let said = parse(&of(MOST_BYTES - frame + 1)).unwrap_err();
+        assert_eq!(parse(&of(MOST_TEXT - frame)).unwrap().bytes(), MOST_TEXT);
+        let said = parse(&of(MOST_TEXT - frame + 1)).unwrap_err();
         assert!(
-            said.starts_with("has 65537 bytes as JSON without white space, 65536 are the most"),
-            "{said}"
-        );
-        // White space does not count, up to a limit.
-        let spaced = |pad: usize| format!("{{{}\"x-tyk-api-gateway\":{{}}}}", " ".repeat(pad));
-        assert_eq!(parse(&spaced(MOST_BYTES)).unwrap().bytes(), frame - 11);
-        let said = parse(&spaced(MOST_TEXT)).unwrap_err();
-        assert!(
-            said.ends_with("262144 are the most that are read: make the document smaller"),
+            said.ends_with("1048576 are the most that are read: make the document smaller"),
             "{said}"
         );
         let nested = |depth: usize| {
@@ -397,7 +414,7 @@ mod tests {
         let map = json!({"metadata": {"namespace": "ns", "name": "many"}, "data": data});
         let documents = crate::objects::ConfigMap::decode(&map).unwrap().documents;
         let bytes: usize = documents.values().flatten().map(Document::bytes).sum();
-        assert!(bytes.abs_diff(2 << 20) <= MOST_BYTES, "{bytes}");
+        assert!(bytes.abs_diff(2 << 20) <= 64 << 10, "{bytes}");
         let reason = documents["99"].as_ref().unwrap_err();
         assert!(reason.ends_with("move it to another ConfigMap"), "{reason}");
     }

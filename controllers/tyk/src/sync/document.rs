@@ -15,10 +15,11 @@ use crate::{
     objects::document::{Document, canonical},
     translate::{
         CERTIFICATES, EXTENSION, OasApi, Owner,
+        base::read_document,
         stamp::{HASH, digest, stamp},
         translate,
     },
-    verdict::RouteVerdict,
+    verdict::{ApiPlan, BaseDocument, RouteVerdict},
 };
 
 /// Root key that is changed to make a gateway look at a document again: an API that was renamed once gets its path back
@@ -106,6 +107,7 @@ impl PackedApi {
             // Tyk adds its own address here.
             root.remove("servers");
         }
+        remove_derived_operations(&mut document);
         let source = DocumentSource::Copy(canonical(&document).into());
         let id = id.to_owned();
         Self::new(&OasApi { id, document }, source)
@@ -126,8 +128,24 @@ impl PackedApi {
         }
     }
 
+    /// Returns the definition's document that this API is made from.
+    pub(crate) fn find_base(&self) -> Option<&Arc<BaseDocument>> {
+        self.find_plan()?.base.as_ref()
+    }
+
+    fn find_plan(&self) -> Option<&ApiPlan> {
+        match &self.source {
+            DocumentSource::Plan(verdict, index) => verdict.apis.get(*index),
+            _ => None,
+        }
+    }
+
     /// Returns the document of the attached definition, or null.
     pub(super) fn read_attached(&self) -> Value {
+        // Only the API's own part has the ids of all its operations.
+        if let Some(Ok(Some(own))) = self.find_plan().map(read_document) {
+            return own.into();
+        }
         self.attached.as_ref().map(Document::value).unwrap_or_default()
     }
 
@@ -255,6 +273,42 @@ pub(super) fn render(api: &PackedApi, owner: &Owner, here: &str, nonce: u32) -> 
         }
     }
     stamp(unpacked, owner).document
+}
+
+/// Tyk shows an operation whose key is a pattern once more, with a parameter in place of the pattern. If that one were written,
+/// its middleware would apply to other paths.
+fn remove_derived_operations(document: &mut Value) {
+    let Some(Value::Object(paths)) = document.get_mut("paths") else {
+        return;
+    };
+    // Such an operation is named after the key and the method of its original.
+    let originals: BTreeSet<String> = paths
+        .keys()
+        .filter(|key| !key.contains("{customRegex"))
+        .cloned()
+        .collect();
+    let mut ids = Vec::new();
+    paths.retain(|key, item| {
+        let (Value::Object(item), false) = (item, originals.contains(key)) else {
+            return true;
+        };
+        item.retain(|method, operation| {
+            let id = operation
+                .get("operationId")
+                .and_then(Value::as_str)
+                .unwrap_or_default();
+            let original = id.strip_suffix(&method.to_uppercase());
+            let is_derived = original.is_some_and(|original| originals.contains(&format!("/{original}")));
+            ids.extend(is_derived.then(|| id.to_owned()));
+            !is_derived
+        });
+        item.keys().any(|key| key != "parameters")
+    });
+    if let Some(Value::Object(settings)) =
+        document.pointer_mut(&format!("/{EXTENSION}/middleware/operations"))
+    {
+        settings.retain(|id, _| !ids.contains(id));
+    }
 }
 
 /// Leaves out embedded certificates, which hold keys.
@@ -388,6 +442,19 @@ mod tests {
     use super::*;
     use crate::objects::Key;
     use serde_json::json;
+
+    #[test]
+    fn a_copy_lacks_the_operations_that_tyk_derives_from_patterns() {
+        let limit = json!({"rateLimit": {"enabled": true}});
+        let sent = json!({
+            "paths": {"/a/?": {"get": {"operationId": "a"}}, "/b/{customRegex1}": {"get": {"operationId": "b/.+GET"}}},
+            EXTENSION: {"middleware": {"operations": {"a": limit, "b/.+GET": limit}}},
+        });
+        let mut shown = sent.clone();
+        shown["paths"]["/a/{customRegex1}"] = json!({"get": {"operationId": "a/?GET"}, "parameters": []});
+        shown[EXTENSION]["middleware"]["operations"]["a/?GET"] = limit;
+        assert_eq!(PackedApi::of_copy("id", shown).unpack().document, sent);
+    }
 
     fn api() -> PackedApi {
         OasApi {

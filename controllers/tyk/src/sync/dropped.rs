@@ -18,6 +18,8 @@ pub(super) const RETRY: Duration = Duration::from_secs(600);
 /// 503. The route works all the same.
 const OPTIONAL: &str = "errorOverrides";
 
+const SERVED_WITHOUT: &str = "Tyk serves the API without";
+
 /// The first version of Tyk that knows a field, where that is newer than the oldest supported one.
 const SINCE: [(&str, &str); 1] = [("upstream.enforceTimeout", "5.14")];
 
@@ -41,6 +43,11 @@ fn find_below(shown: Option<&Value>, sent: &Value, attached: Option<&Value>) -> 
     })
 }
 
+/// Whether Tyk has refused a whole document. A dropped field has the same class, and is always one of the route.
+pub(crate) fn refuses_document(error: &TykError) -> bool {
+    error.class == TykErrorClass::Refused && !error.message.contains(SERVED_WITHOUT)
+}
+
 /// Names a dropped field and the remedy.
 pub(super) fn explain(field: &str) -> Trouble {
     let remedy = match SINCE.iter().find(|(known, _)| *known == field) {
@@ -48,7 +55,7 @@ pub(super) fn explain(field: &str) -> Trouble {
         None => "this version of Tyk does not know the field".to_owned(),
     };
     let message = format!(
-        "Tyk serves the API without {EXTENSION}.{field}: {remedy}; upgrade Tyk, or remove the setting from the route"
+        "{SERVED_WITHOUT} {EXTENSION}.{field}: {remedy}; upgrade Tyk, or remove the setting from the route"
     );
     Trouble::Failed(TykError::new(TykErrorClass::Refused, message))
 }

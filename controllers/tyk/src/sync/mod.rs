@@ -66,6 +66,7 @@ mod supervisor;
 
 pub use compare::contains_sent;
 pub use document::PackedApi;
+pub(crate) use dropped::refuses_document;
 pub use fleets::Fleets;
 pub use lost::LostRequest;
 pub use marker::{GATE_HOST, MARKER_HOST, MARKER_PATH};

@@ -7,7 +7,7 @@ use super::{
         EVERY_PATH, EVERY_PATH_TEMPLATE, EXTENSION, OasApi, REQUEST_HEADERS, RESPONSE_HEADERS, Refusal,
         certificate_id, identity, object,
     },
-    base, challenge, forms,
+    base, cache, challenge, forms, invalid_requests,
     middleware::{self, Middleware, override_forbidden, override_unreachable, transform},
     observe, role, upstream,
 };
@@ -34,13 +34,7 @@ pub fn translate(plan: &ApiPlan) -> Result<OasApi, Refusal> {
         return Err(Refusal::NoMethod);
     }
     let id = identity(plan);
-    let theirs = match &plan.base {
-        None => None,
-        Some(base) => match base.document.value() {
-            Value::Object(theirs) => Some(theirs),
-            _ => return Err(Refusal::Base("is not an object".to_owned())),
-        },
-    };
+    let theirs = base::read_document(plan)?;
     let own = middleware::middleware(plan, theirs.as_ref())?;
     let mut document = Value::Object(join(theirs.unwrap_or_default(), plan, &id, &own)?);
     if let Some((place, token)) = find_forbidden_token(&document).or_else(|| find_route_token(plan)) {
@@ -52,6 +46,8 @@ pub fn translate(plan: &ApiPlan) -> Result<OasApi, Refusal> {
             .for_each(remove_forgeries);
     }
     if let Some(root) = document.as_object_mut() {
+        cache::separate_clients(root, plan);
+        invalid_requests::answer_in_json(root)?;
         if let Some(ranked) = &plan.ranked {
             role::apply_role(root, plan, ranked, &id)?;
         }

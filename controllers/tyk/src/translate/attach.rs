@@ -25,7 +25,7 @@ pub fn conflict(plan: &ApiPlan) -> Result<Option<String>, Refusal> {
     let Some(attached) = plan.base.as_ref() else {
         return Ok(None);
     };
-    let Value::Object(theirs) = attached.document.value() else {
+    let Ok(Some(theirs)) = base::read_document(plan) else {
         return Ok(None);
     };
     let mut found = collisions(plan, &theirs)?;

@@ -3,13 +3,16 @@
 //! The route supplies routing, the definition the rest. Validated loosely: Tyk has the last word on what it does not
 //! share with the route.
 
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use super::{
-    api::{EXTENSION, REQUEST_HEADERS, RESPONSE_HEADERS},
+    api::{EXTENSION, REQUEST_HEADERS, RESPONSE_HEADERS, Refusal},
     spelling,
 };
-use crate::objects::route::{HeaderEdit, Method};
+use crate::{
+    objects::route::{HeaderEdit, Method},
+    verdict::ApiPlan,
+};
 
 /// The fields of the extension that the route sets. A definition that sets one of them is invalid.
 pub const ROUTE_OWNED: [(&str, &str); 8] = [
@@ -94,6 +97,38 @@ pub fn check(document: &Value) -> Result<(), Vec<String>> {
     }
     faults.extend(spelling::faults(root));
     if faults.is_empty() { Ok(()) } else { Err(faults) }
+}
+
+/// Returns the attached document with the operations and schemas of this API.
+pub(crate) fn read_document(plan: &ApiPlan) -> Result<Option<Map<String, Value>>, Refusal> {
+    let Some(base) = &plan.base else {
+        return Ok(None);
+    };
+    let Value::Object(mut root) = base.document.value() else {
+        return Err(Refusal::Base("is not an object".to_owned()));
+    };
+    if let Some(contract) = &base.contract {
+        let supplied = list_supplied(&root, plan);
+        contract.fit(&mut root, plan.mount(), &supplied);
+    }
+    Ok(Some(root))
+}
+
+/// Lists the place and name of each parameter that the gateway takes care of. Tyk validates a request after it has removed the
+/// credential, and before it sets headers.
+fn list_supplied(root: &Map<String, Value>, plan: &ApiPlan) -> Vec<Value> {
+    let (added, _) = global(root, REQUEST_HEADERS);
+    let edits = plan.operations.values().map(|one| &one.request_headers);
+    let of_route = edits
+        .flat_map(|edit| edit.set.keys().chain(edit.add.keys()))
+        .map(String::as_str);
+    let headers = added.iter().filter_map(header).chain(of_route);
+    let schemes = pointer(root, &["components", "securitySchemes"]).and_then(Value::as_object);
+    let credentials = schemes.into_iter().flat_map(Map::values).cloned();
+    headers
+        .map(|name| json!({"in": "header", "name": name}))
+        .chain(credentials)
+        .collect()
 }
 
 /// The lists that get the rules for unmatched methods and for unreachable backends.

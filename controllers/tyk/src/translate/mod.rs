@@ -6,7 +6,8 @@
 //! |---|---|
 //! | `upstream`, `middleware`, `rewrite`, `token_free` | write the targets, methods and paths for `assemble` |
 //! | `role` | adapts the document with extensions, by `entrance`, `selector`, `ways`, `triggers`, `cors`, `redirect`, `mirror`, `session` and `grpc` |
-//! | `challenge` | words the refusals of a JWT filter |
+//! | `challenge`, `invalid_requests` | word the refusals of a JWT filter, and of validation |
+//! | `cache` | keeps the clients of a definition's cache apart |
 //! | `edit`, `script` | make the edits that several roles share |
 //! | `observe`, `stamp` | add what logs, metrics and traces need, and the owner |
 //! | `base`, `spelling`, `attach`, `needs` | check a definition's document, find its conflicts with the route, and tell the model what it rules out |
@@ -18,6 +19,7 @@ mod api;
 mod assemble;
 pub mod attach;
 pub mod base;
+mod cache;
 mod certain;
 mod challenge;
 mod closed_copy;
@@ -26,6 +28,7 @@ mod edit;
 mod entrance;
 mod forms;
 mod grpc;
+mod invalid_requests;
 mod middleware;
 mod mirror;
 pub(crate) mod needs;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde_json::{Map, Value};
 
 use super::{api::EXTENSION, base};
-use crate::verdict::ranked::Scopes;
+use crate::{openapi::has_cache, verdict::ranked::Scopes};
 
 /// The settings of a definition that decide how its leaves are planned.
 #[derive(Clone, Debug, Default)]
@@ -96,7 +96,7 @@ impl DefinitionNeeds {
         Self {
             scopes,
             rewrites: has_operation(root, "urlRewrite"),
-            caches: is_on(find(&["middleware", "global", "cache"])),
+            caches: has_cache(document),
             has_cors: is_on(find(&["middleware", "global", "cors"])),
             can_be_public: versioning.is_none() && !depends_on_entrance(root),
             versioning: versioning.map(source),

@@ -5,6 +5,7 @@
 //! [`ApiPlan`] holds all inputs of one document. `model::plain::apis` fills it without extensions, and `model::ranked::matches`
 //! and `model::ranked::leaves` with them. `ranked` has the fields that exist only with extensions.
 
+mod base;
 mod changes;
 pub mod partner;
 pub mod ranked;
@@ -22,14 +23,15 @@ use reconcile_kit::Condition;
 use sha2::{Digest as _, Sha256};
 
 use crate::objects::{
-    AuthenticationFilter, Key, KeyKind,
+    Key, KeyKind,
     core::Certificate,
-    document::Document,
     hex,
     managed::{Infrastructure, ManagedSettings},
     observation::ObservationLevel,
     route::{HeaderEdit, Method, ParentRef},
 };
+use crate::openapi::Mount;
+pub use base::BaseDocument;
 pub use changes::Changes;
 use ranked::Role;
 pub(crate) use standby::UnplannedLeaf;
@@ -260,6 +262,16 @@ impl PlaneDemand {
     }
 }
 
+/// Whether the routes of a Gateway use Tyk's cache.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum CacheUse {
+    #[default]
+    Unused,
+    /// A route keeps APIs whose documents only Tyk has.
+    Unknown,
+    Used,
+}
+
 /// The Tyk that Routewright runs for one Gateway.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ManagedPlane {
@@ -278,6 +290,7 @@ pub struct ManagedPlane {
     pub(crate) serves_grpc: bool,
     /// A route of the Gateway has a backend that speaks HTTP/2 without TLS.
     pub(crate) has_h2c_backend: bool,
+    pub(crate) cache: CacheUse,
     /// The listener ports that demand client certificates.
     pub(crate) strict_ports: BTreeSet<u16>,
     /// The Gateway names a certificate for backends, which is in Tyk's store.
@@ -454,6 +467,19 @@ pub struct ApiPlan {
 }
 
 impl ApiPlan {
+    pub(crate) fn mount(&self) -> Mount<'_> {
+        Mount {
+            path: &self.path,
+            replacement: self.prefix.as_deref(),
+        }
+    }
+
+    /// Whether Tyk caches the API's answers. Its cache ignores the host, so an API for several hosts has none.
+    pub(crate) fn caches(&self) -> bool {
+        self.base.as_ref().is_some_and(|base| base.caches)
+            && self.host.as_ref().is_some_and(|host| !host.starts_with('*'))
+    }
+
     /// Whether Tyk parses forms for the claims that the API passes on, so that a rewrite must refuse those without a length.
     pub(crate) fn refuses_damaged_forms(&self) -> bool {
         self.route.kind != KeyKind::GrpcRoute
@@ -537,25 +563,4 @@ pub struct StaticRedirect {
     pub location: String,
     /// Status code.
     pub status: u16,
-}
-
-/// A definition's document, checked: it has an `x-tyk-api-gateway` object and sets nothing that the route sets.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BaseDocument {
-    /// The TykOasApiDefinition that it comes from, or the filter if there is no definition.
-    pub definition: Key,
-    /// The document.
-    pub document: Document,
-    /// The filter that its authentication comes from.
-    pub filter: Option<Box<AuthenticationFilter>>,
-}
-
-impl BaseDocument {
-    /// Names the object that its authentication comes from.
-    pub(crate) fn name_authentication(&self) -> String {
-        match &self.filter {
-            Some(filter) => format!("AuthenticationFilter {}", filter.meta.key),
-            None => format!("TykOasApiDefinition {}", self.definition),
-        }
-    }
 }

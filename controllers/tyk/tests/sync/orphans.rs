@@ -290,14 +290,14 @@ async fn after_a_restart_one_list_finds_what_has_no_route() {
         let mut wanted = before;
         wanted.retain(|name, _| *name != id(3) && *name != id(4));
         assert_eq!(tyk.loaded(), wanted, "{mode:?}");
-        // and it was asked once
-        assert_eq!(lists(&next), 1);
+        // and it was asked once for orphans
+        assert_eq!(lists(&next), 1 + count_hazard_lists(mode));
         next.clean(trusted("here", vec![api(1, "/a")])).await;
         let mut both = job("here", vec![api(1, "/a")]);
         both.remove = vec![id(2)];
         next.clean(both).await;
         assert!(!tyk.loaded().contains_key(&id(2)));
-        assert_eq!(lists(&next), 1, "{mode:?}");
+        assert_eq!(lists(&next), 1 + count_hazard_lists(mode), "{mode:?}");
     }
 }
 
@@ -531,7 +531,11 @@ async fn a_tyk_that_only_an_annotation_leads_to_is_not_swept() {
             "{mode:?}; told: {:?}",
             next.told()
         );
-        assert_eq!((lists(&next), evil.tyk().loaded().len()), (0, 2), "{mode:?}");
+        assert_eq!(
+            (lists(&next), evil.tyk().loaded().len()),
+            (count_hazard_lists(mode), 2),
+            "{mode:?}"
+        );
     }
 }
 
@@ -544,4 +548,9 @@ async fn a_sweep_finds_files_that_the_gateway_has_not_loaded() {
     next.actors.sweep(&next.connection);
     next.eventually("the file goes", || stage.tyk().files().is_empty())
         .await;
+}
+
+/// The client of a gateway lists it once before its first read, and uses only the hazards of that list.
+fn count_hazard_lists(mode: Mode) -> usize {
+    usize::from(mode == Mode::OpenSource)
 }

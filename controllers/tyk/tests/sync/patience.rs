@@ -89,7 +89,7 @@ async fn retry_after_beats_the_wait_of_the_client() {
             };
             let client = client(mode, url, limits);
             // then it is asked again at once
-            let found = tokio::time::timeout(Duration::from_secs(30), client.get("gwapi-1"));
+            let found = tokio::time::timeout(Duration::from_secs(30), client.get("any"));
             let found = found.await.expect("within half a minute").unwrap();
             assert!(found.is_some());
             assert_eq!(asked.load(Ordering::SeqCst), 2, "{mode:?} {status}");
@@ -104,7 +104,7 @@ async fn retry_after_is_not_waited_for_beyond_the_operation() {
             let (url, asked) = server(answer("429 Too Many Requests", after)).await;
             let client = client(mode, url, Limits::default());
             // when it asks for more than an operation may take, it fails at once, and says why
-            let found = tokio::time::timeout(Duration::from_secs(20), client.get("gwapi-1"));
+            let found = tokio::time::timeout(Duration::from_secs(20), client.get("any"));
             let error = found.await.expect("it does not wait").unwrap_err();
             assert_eq!(error.class, TykErrorClass::Busy, "{error}");
             assert!(error.message.contains("429"), "{error}");
@@ -128,7 +128,7 @@ async fn a_retry_after_that_is_none_is_passed_over() {
                 wait: Duration::from_millis(1),
                 ..Limits::default()
             };
-            client(mode, url, limits).get("gwapi-1").await.unwrap();
+            client(mode, url, limits).get("any").await.unwrap();
             assert_eq!(asked.load(Ordering::SeqCst), 2, "{mode:?} {after}");
         }
     }

@@ -14,6 +14,7 @@ mod identity;
 mod manifests;
 mod methods;
 mod observed;
+mod prepared;
 mod properties;
 
 use routewright_tyk_fixtures::plans;

@@ -234,6 +234,7 @@ const ROUTE_STEPS: &[StepRow] = &[
     ("FilterNotFound", "", Plain, "Create the AuthenticationFilter in the route's namespace, or correct its name in the route."),
     ("InvalidFilter", "", Plain, "Correct the field of the AuthenticationFilter that the message names."),
     ("Bypassed", "", Plain, OPEN_RULE),
+    ("AuthenticationRemoved", "", Plain, "Give the rule an AuthenticationFilter, with anonymous if it is meant to be open."),
     ("Outranked", "", Plain, "Delete the route that PartiallyInvalid names, or protect the path there."),
     ("PathsClosed", "", Symptom, "Remove the fault that the route's condition Accepted names, or end its pause."),
     ("UnsupportedValue", "enable the extension", Edit, "Remove the field that the message names, or add its extension to the chart value tyk.extensions."),
@@ -355,6 +356,7 @@ const EVENT_STEPS: &[StepRow] = &[
     ("IsolationIncomplete", "", Edit, "Give the route hostnames."),
     ("OverlappingHosts", "", Edit, "Put the wildcard and the name below it into separate routes with the same paths."),
     ("PathsClosed", "", Symptom, "Remove the fault that the route's condition Accepted names, or end its pause."),
+    ("UnreachedOperations", "", Plain, "Match the operations in the route, or correct spec.openAPI of the TykOasApiDefinition."),
     ("FieldsIgnored", "", Plain, "Correct or remove the fields that the message names."),
     ("DataPlanesIgnored", "", Plain, "Add data-planes to the chart value tyk.extensions, and set spec.dataPlanes in the context of the GatewayClass."),
 ];

@@ -224,6 +224,7 @@ impl Operated {
     pub(crate) fn start(&mut self) {
         let options = support::tyk_options(controllers::Options {
             sessions: true,
+            definitions: true,
             settings: Settings {
                 extensions: self.extensions.parse().unwrap(),
                 has_policies: true,

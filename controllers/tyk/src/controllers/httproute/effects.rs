@@ -468,6 +468,7 @@ impl<M: RouteKind> Effects<RouteController<M>> for RouteEffects {
         let route = M::KIND.name_object(namespace, name);
         self.sync.forget(&route);
         self.index.report_confirmed(&route, None);
+        self.index.report_refused(&route, None);
         self.index.report_failing(&route, BTreeSet::new());
         self.handshakes.record_faults(&route, Vec::new());
         self.finder.set_blockers(&route, &BTreeSet::new());
@@ -542,6 +543,7 @@ impl<M: RouteKind> Effects<RouteController<M>> for RouteEffects {
             let verdict = Some(&plan.verdict).filter(|_| !result.recorded.is_empty());
             self.index.report_confirmed(route, verdict);
         }
+        self.index.report_refused(route, result.refused_document.clone());
         self.index.report_failing(route, failing);
         self.finder.set_blockers(route, &result.blocked_on);
         self.handshakes

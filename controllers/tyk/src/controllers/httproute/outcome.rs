@@ -1,7 +1,10 @@
 //! Evaluates Tyk's answers to a sync plan: which ids to record, which parents report trouble, which events are due, and
 //! when to retry. Pure.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use reconcile_kit::{Condition, ErrorClass, Note};
 
@@ -14,8 +17,9 @@ use crate::{
     access::demands::AUTHENTICATION,
     client::{TykError, TykErrorClass},
     controllers::handshakes::CertificateFault,
+    index::RefusedDocument,
     objects::Key,
-    sync::{Done, Trouble},
+    sync::{Done, Trouble, refuses_document},
     verdict::ParentVerdict,
 };
 
@@ -56,6 +60,7 @@ pub(super) struct SyncResult {
     failures: Vec<ErrorClass>,
     /// The certificates that Tyk answered about, and did not store.
     pub(super) certificate_faults: Vec<CertificateFault>,
+    pub(super) refused_document: Option<RefusedDocument>,
     /// Tyk's store of certificates fails for now.
     pub(super) awaits_store: bool,
     /// This process has lost the right to write.
@@ -123,6 +128,12 @@ impl SyncResult {
                 }
                 Trouble::Failed(error) => {
                     self.record_failure(error);
+                    if let (Some(base), true) = (write.api.find_base(), refuses_document(error)) {
+                        self.refused_document.get_or_insert_with(|| RefusedDocument {
+                            base: Arc::clone(base),
+                            answer: error.message.clone(),
+                        });
+                    }
                     match error.class {
                         // The connection is at fault, not the document, so the message names the context.
                         TykErrorClass::Unreachable

@@ -4,6 +4,7 @@ use reconcile_kit::{ApiKind, Child, ChildPlan, Desired, Plan};
 use serde_json::{Value, json};
 
 use super::{
+    cache::needs_store,
     credentials::Credentials,
     defaults::PlaneDefaults,
     kinds::{BUDGETS, CONTEXTS, DEPLOYMENTS, POLICIES, SECRETS, SERVICES},
@@ -80,7 +81,13 @@ impl Blueprint<'_> {
         }
         let tyk = of_tyk(
             DEPLOYMENTS,
-            build_tyk(&shared, self.plane, self.defaults, &self.name_revision()),
+            build_tyk(
+                &shared,
+                self.plane,
+                self.defaults,
+                &self.name_revision(),
+                needs_store(self.plane, self.live_tyk),
+            ),
         );
         let tyk = set_replicas(tyk, settings.replicas, self.live_tyk);
         let budget = json!({"spec": {

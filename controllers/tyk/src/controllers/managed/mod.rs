@@ -5,6 +5,7 @@
 //! that of the `pods` into one condition of the Gateway, from which the model derives Programmed. The routes reach this Tyk as
 //! they reach any other.
 
+mod cache;
 mod children;
 mod controller;
 mod credentials;

@@ -36,6 +36,7 @@ pub(super) fn plane(settings: Value) -> ManagedPlane {
         address: None,
         serves_grpc: false,
         has_h2c_backend: false,
+        cache: Default::default(),
         strict_ports: BTreeSet::new(),
         uses_store: false,
     }

@@ -10,7 +10,7 @@ use super::{
     metadata::{OWN_PREFIX, REDIS_PORT, SharedMetadata, select_pods},
     readiness::find_refusal,
     variables::refer_to_secret,
-    workloads::{complete_container, complete_pod},
+    workloads::{VALKEY_IMAGE, complete_container, complete_pod},
 };
 use crate::objects::managed::ManagedSettings;
 
@@ -49,7 +49,7 @@ impl RedisShape {
     fn default_image(self) -> &'static str {
         match self {
             Self::Original => "docker.io/valkey/valkey:8.1-alpine",
-            Self::InMemory | Self::Persistent => "docker.io/valkey/valkey:8.1.11-alpine",
+            Self::InMemory | Self::Persistent => VALKEY_IMAGE,
         }
     }
 }

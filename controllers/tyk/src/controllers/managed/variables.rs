@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{
+    cache,
     credentials::REDIS_KEY,
     metadata::{Names, REDIS_PORT},
     telemetry,
@@ -72,7 +73,12 @@ pub(super) fn keeps_connections(plane: &ManagedPlane) -> bool {
 }
 
 /// Lists Tyk's variables. Those of the context come last, and replace a default of the same name or purpose.
-pub(super) fn list_variables(names: &Names, plane: &ManagedPlane, search_domain: Option<&str>) -> Vec<Value> {
+pub(super) fn list_variables(
+    names: &Names,
+    plane: &ManagedPlane,
+    search_domain: Option<&str>,
+    has_cache: bool,
+) -> Vec<Value> {
     let settings = &*plane.settings;
     let mut variables = vec![
         set("LISTENPORT", MAIN_PORT),
@@ -113,6 +119,13 @@ pub(super) fn list_variables(names: &Names, plane: &ManagedPlane, search_domain:
         let address = format!("{}:{REDIS_PORT}", names.redis);
         variables.push(set("STORAGE_ADDRS", address));
         variables.push(refer_to_secret("TYK_GW_STORAGE_PASSWORD", names, REDIS_KEY));
+    }
+    if has_cache {
+        variables.push(set("ENABLESEPERATECACHESTORE", true));
+        variables.push(set("CACHESTORAGE_TYPE", "redis"));
+        variables.push(set("CACHESTORAGE_ADDRS", cache::SOCKET));
+        // Each connection may hold an answer that is on its way.
+        variables.push(set("CACHESTORAGE_MAXACTIVE", 16));
     }
     variables.retain(|default| {
         let name = default.get("name").and_then(Value::as_str).unwrap_or_default();

@@ -4,6 +4,7 @@
 use serde_json::{Map, Value, json};
 
 use super::{
+    cache,
     credentials::CONFIG_KEY,
     defaults::{ImageSource, PlaneDefaults},
     metadata::{SharedMetadata, select_pods},
@@ -20,6 +21,7 @@ use crate::{
 };
 
 const TYK_IMAGE: &str = "docker.io/tykio/tyk-gateway:v5.14.0";
+pub(super) const VALKEY_IMAGE: &str = "docker.io/valkey/valkey:8.1.11-alpine";
 /// The user and group of all containers, unless the platform assigns them.
 const NONROOT: u32 = 65532;
 /// How long a terminating Pod keeps serving by default, while proxies and load balancers learn that it goes.
@@ -31,6 +33,7 @@ pub(super) fn build_tyk(
     plane: &ManagedPlane,
     defaults: &PlaneDefaults,
     revision: &str,
+    has_cache: bool,
 ) -> Value {
     let settings = &*plane.settings;
     let name = &shared.names.tyk.name;
@@ -56,7 +59,7 @@ pub(super) fn build_tyk(
     let container = json!({
         "name": "tyk",
         "args": ["--conf", format!("/etc/tyk/{CONFIG_KEY}")],
-        "env": list_variables(&shared.names, plane, defaults.search_domain.as_deref()),
+        "env": list_variables(&shared.names, plane, defaults.search_domain.as_deref(), has_cache),
         "envFrom": settings.redis_secret.as_ref().map(|name| {
             json!([{"prefix": "TYK_GW_STORAGE_", "secretRef": {"name": name}}])
         }),
@@ -80,6 +83,7 @@ pub(super) fn build_tyk(
         // After the drain, Tyk waits up to 30 s for open requests, except those of HTTP/2 without TLS.
         "terminationGracePeriodSeconds": drain_seconds + 35,
         "topologySpreadConstraints": spread.unwrap_or_else(|| spread_over_nodes(name)),
+        "initContainers": has_cache.then(|| [build_cache(settings, &defaults.images)]),
         "containers": [complete_container(container, &settings.tyk, (&defaults.images.locate(TYK_IMAGE), resources))],
         "volumes": volumes,
     });
@@ -93,6 +97,11 @@ pub(super) fn build_tyk(
         },
     });
     json!({"spec": merge([spec])})
+}
+
+fn build_cache(settings: &ManagedSettings, images: &ImageSource) -> Value {
+    let defaults = (&*images.locate(VALKEY_IMAGE), Value::Null);
+    complete_container(cache::build_container(), &settings.redis, defaults)
 }
 
 /// Prefers different nodes for the Pods of one rollout. A second key, such as the zone, would end that on nodes without its label.

@@ -20,7 +20,6 @@ use crate::{
         Key, OperatorContext,
         context::DataPlane,
         data_planes::{GatewaySelection, PortMapping},
-        document::Document,
         gateway::AllowedNamespaces,
         managed::ManagedSettings,
         observation::ObservationLevel,
@@ -244,12 +243,16 @@ pub(in crate::model) struct Attached {
     pub(in crate::model) definition: Key,
     /// For the routes of the definition's own namespace.
     pub(in crate::model) document: Result<Arc<BaseDocument>, DocumentFault>,
+    /// The same with its descriptions, for a Dashboard; `None` if it has none, or they must be left out.
+    pub(in crate::model) described: Option<Arc<BaseDocument>>,
+    /// What Tyk validates, and where that is weaker than the document.
+    pub(in crate::model) validation: Vec<String>,
     /// The document could be read, and demands a credential. It may still be invalid.
     pub(in crate::model) asks_authentication: bool,
     /// The fields of the document that have no effect.
     pub(in crate::model) warnings: Vec<String>,
     /// The names of its SecurityPolicies, and the document without their ids; `None` if it names none.
-    pub(in crate::model) policies: Option<(Vec<String>, Document)>,
+    pub(in crate::model) policies: Option<(Vec<String>, BaseDocument)>,
 }
 
 #[derive(Debug)]

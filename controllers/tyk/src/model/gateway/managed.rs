@@ -229,6 +229,7 @@ pub(in crate::model) fn find_demand(
         ports: ports.collect(),
         serves_grpc: class.abilities.has_http2,
         has_h2c_backend: false,
+        cache: Default::default(),
         strict_ports: listeners
             .iter()
             .filter(|one| one.authorities.is_some())

@@ -31,6 +31,7 @@ use crate::{
         HttpRoute, Key,
         route::{Match, Method},
     },
+    openapi::Mount,
     translate::identity_of,
     verdict::{ApiPlan, Spared, Standby, Target, UnplannedLeaf},
 };
@@ -75,7 +76,9 @@ impl<'a> PlainPlanner<'a, '_> {
             let targets = group.backends.and_then(|rule| self.resolved.get(rule));
             let targets = targets.map_or(0, |targets| bytes_of_targets(path, group, targets));
             let base = group.rules.first().and_then(|rule| protection.find_base(*rule));
-            size.add_apis(hosts, group.bytes(path).saturating_add(targets), base);
+            size.add_apis(hosts, group.bytes(path).saturating_add(targets));
+            let replacement = group.prefix.as_deref();
+            size.add_document(hosts, base, Mount { path, replacement });
         }
     }
 

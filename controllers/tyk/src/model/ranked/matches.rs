@@ -253,7 +253,7 @@ impl<'a> Matching<'a> {
             let hosts = door.reach.len();
             if port.is_some_and(TykPort::has_client_guard) {
                 let authorities = door.find_authorities().into_iter().flat_map(|all| all.iter());
-                size.add_apis(1, authorities.map(String::len).sum(), None);
+                size.add_apis(1, authorities.map(String::len).sum());
             }
             for choice in self.list_choices(*port) {
                 let checks = list_nameless_branches(&choice)
@@ -266,11 +266,12 @@ impl<'a> Matching<'a> {
                 let document = protection.find_base(choice.position.0);
                 for action in choice.actions {
                     let copies = hosts * (1 + usize::from(choice.rule.filters.redirect.is_some()));
-                    size.add_apis(copies, estimate(&action.operation, &action.targets), document);
+                    size.add_apis(copies, estimate(&action.operation, &action.targets));
+                    size.add_document(copies, document, choice.mount());
                     for hop in &action.hops {
                         size.add_bytes(estimate(&hop.operation, &hop.targets) * hosts);
                         if let Some(bytes) = hop.sessions.as_ref().map(SessionPods::estimate_bytes) {
-                            size.add_apis(hosts, bytes, None);
+                            size.add_apis(hosts, bytes);
                         }
                     }
                     // One API for each backend, or one more for a changed Host.
@@ -278,10 +279,10 @@ impl<'a> Matching<'a> {
                         .hops
                         .len()
                         .saturating_sub(usize::from(choice.rule.filters.host.is_none()));
-                    size.add_apis(more * hosts, 0, None);
+                    size.add_apis(more * hosts, 0);
                     // By the spec, so that a mirror's Service cannot take the route over its limit by appearing.
                     let carriers = mirrors::list_words(choice.rule).len();
-                    size.add_apis(carriers * hosts, mirrors::MIRROR_BYTES, None);
+                    size.add_apis(carriers * hosts, mirrors::MIRROR_BYTES);
                     for mirror in &action.mirrors {
                         let scripts = action.hops.len() * mirrors::MIRROR_BYTES / action.mirrors.len();
                         size.add_bytes((scripts + estimate(&action.operation, &mirror.targets)) * hosts);

@@ -10,6 +10,7 @@ use crate::{
         pattern::PathPattern,
         route::{Cors, Match, Method, PathRewrite, Refinement, Rule},
     },
+    openapi::Mount,
     translate::needs::DefinitionNeeds,
     verdict::ranked::{Branch, MAX_LISTEN_PATTERN, PathKind, RequestCheck, Scopes, TykPort},
 };
@@ -131,6 +132,13 @@ impl Choice<'_> {
         match &self.rule.filters.rewrite {
             Some(PathRewrite::Prefix(prefix)) if *prefix != self.matched.path => Some(prefix),
             _ => None,
+        }
+    }
+
+    pub(in crate::model) fn mount(&self) -> Mount<'_> {
+        Mount {
+            path: &self.matched.path,
+            replacement: self.find_prefix().map(String::as_str),
         }
     }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use reconcile_kit::{Condition, ConditionStatus};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::{
     access::{
@@ -22,14 +22,21 @@ use crate::{
             view::View,
         },
     },
-    objects::{Key, Kind, TykOasApiDefinition, document::Document},
+    objects::{
+        Key, Kind, TykOasApiDefinition,
+        document::{Document, EXTENSION},
+    },
+    openapi::{Detail, Prepared, has_cache, prepare},
     translate::{self, needs::DefinitionNeeds},
-    verdict::{BaseDocument, DefinitionVerdict, Notice},
+    verdict::{BaseDocument, DefinitionVerdict, Mode, Notice},
 };
 
 /// Warns of a definition's IP lists, in the status of the definition and of its routes.
 pub(in crate::model) const CHOSEN_ADDRESS: &str = "a client can pass the definition's ipAccessControl, because Tyk takes its address from \
     X-Real-IP or X-Forwarded-For (let a proxy in front overwrite X-Real-IP, or restrict the sources at the load balancer)";
+
+/// The largest document whose descriptions a Dashboard gets, as JSON without white space. Its gateways load them too.
+const MOST_DESCRIBED_BYTES: usize = 64 << 10;
 
 /// Chooses the definition that applies to a target.
 pub(in crate::model) fn choose(view: &View<'_>, target: TargetKind, key: &Key) -> Option<Attached> {
@@ -101,6 +108,8 @@ fn read(view: &View<'_>, definition: &TykOasApiDefinition) -> Attached {
     let unread = |fault| Attached {
         definition: own.clone(),
         document: Err(fault),
+        described: None,
+        validation: Vec::new(),
         asks_authentication: false,
         warnings: Vec::new(),
         policies: None,
@@ -109,20 +118,97 @@ fn read(view: &View<'_>, definition: &TykOasApiDefinition) -> Attached {
         Ok(written) => written,
         Err(fault) => return unread(fault),
     };
-    let value = document.value();
+    let value = match read_value(document, definition) {
+        Ok(value) => value,
+        Err(why) => return unread(DocumentFault::Invalid(format!("{place}: {why}"))),
+    };
     let Inspection { slips, warnings } = slips::inspect(&value);
     if !slips.is_empty() {
         return unread(DocumentFault::Slip(format!("{place}: {}", messages::list(slips))));
     }
-    let names = &definition.jwt_policies;
+    let (names, options) = (&definition.jwt_policies, definition.open_api.as_ref());
+    let asks_authentication = Authentication::of(&value) != Authentication::Open;
+    let lean = check(view, &value, &place, names).and_then(|()| {
+        prepare(&value, options, Detail::Lean)
+            .map_err(|why| DocumentFault::Invalid(format!("{place}: {why}")))
+    });
+    let lean = match lean {
+        Ok(lean) => lean,
+        Err(fault) => {
+            return Attached {
+                asks_authentication,
+                warnings,
+                ..unread(fault)
+            };
+        }
+    };
+    let validation = describe_validation(&lean, options.is_some());
+    let lean = wrap(own, lean, &value);
+    let described =
+        (document.bytes() <= MOST_DESCRIBED_BYTES).then(|| prepare(&value, options, Detail::Described));
+    let described = described
+        .and_then(Result::ok)
+        .map(|described| wrap(own, described, &value));
     Attached {
         definition: own.clone(),
-        document: check(view, &value, &place, names)
-            .and_then(|()| build_base(own, document, names, &own.namespace)),
-        asks_authentication: Authentication::of(&value) != Authentication::Open,
+        document: complete(&lean, names, &own.namespace),
+        described: described
+            .filter(|one| *one != lean)
+            .and_then(|one| complete(&one, names, &own.namespace).ok()),
+        validation,
+        asks_authentication,
         warnings,
-        policies: (!names.is_empty()).then(|| (names.clone(), document.clone())),
+        policies: (!names.is_empty()).then(|| (names.clone(), lean)),
     }
+}
+
+/// Parses a document, and gives a generated one an empty extension.
+fn read_value(document: &Document, definition: &TykOasApiDefinition) -> Result<Value, String> {
+    let mut value = document.value();
+    let is_generated = definition.open_api.is_some();
+    if is_generated && (value.get("openapi").is_none() || value.get("paths").is_none()) {
+        return Err(
+            "lacks openapi or paths, which spec.openAPI needs; store the whole generated document".to_owned(),
+        );
+    }
+    // A misspelt or misplaced extension may hold the authentication.
+    if let Some(root) = value.as_object_mut()
+        && !document.mentions(EXTENSION)
+    {
+        if !is_generated || root.keys().any(|key| key.to_lowercase().contains("tyk")) {
+            return Err(format!(
+                "has no {EXTENSION} object; check that spelling, or set spec.openAPI for a generated document"
+            ));
+        }
+        root.insert(EXTENSION.to_owned(), json!({}));
+    }
+    Ok(value)
+}
+
+fn wrap(definition: &Key, prepared: Prepared, written: &Value) -> BaseDocument {
+    BaseDocument {
+        definition: definition.clone(),
+        document: prepared.outline,
+        contract: prepared.contract.map(Arc::new),
+        caches: has_cache(written),
+        filter: None,
+    }
+}
+
+fn describe_validation(prepared: &Prepared, is_generated: bool) -> Vec<String> {
+    let count = is_generated.then(|| {
+        format!(
+            "Tyk validates {}",
+            messages::count(prepared.validated, "operation")
+        )
+    });
+    let weaknesses = (!prepared.weaknesses.is_empty()).then(|| {
+        format!(
+            "validation is weaker in {}",
+            messages::list_of(20, prepared.weaknesses.iter().cloned())
+        )
+    });
+    count.into_iter().chain(weaknesses).collect()
 }
 
 fn refuse_policies(why: &str) -> DocumentFault {
@@ -150,13 +236,12 @@ fn check(view: &View<'_>, document: &Value, place: &str, policies: &[String]) ->
 }
 
 /// Completes a document with the ids that its SecurityPolicies have in a namespace.
-fn build_base(
-    definition: &Key,
-    written: &Document,
+fn complete(
+    base: &BaseDocument,
     policies: &[String],
     namespace: &str,
 ) -> Result<Arc<BaseDocument>, DocumentFault> {
-    let mut value = written.value();
+    let mut value = base.document.value();
     if !policies.is_empty() {
         let ids: Vec<String> = policies
             .iter()
@@ -165,13 +250,10 @@ fn build_base(
         set_jwt_policies(&mut value, &ids).map_err(refuse_policies)?;
     }
     limit_key_caches(&mut value);
-    mark_definition(&mut value, definition);
-    // An unchanged document shares its text with the ConfigMap.
-    let document = Some(Document::from(value)).filter(|completed| completed != written);
+    mark_definition(&mut value, &base.definition);
     Ok(Arc::new(BaseDocument {
-        definition: definition.clone(),
-        document: document.unwrap_or_else(|| written.clone()),
-        filter: None,
+        document: value.into(),
+        ..base.clone()
     }))
 }
 
@@ -180,12 +262,14 @@ fn build_base(
 pub(in crate::model) fn bind(
     attached: &Attached,
     namespace: &str,
+    mode: Option<Mode>,
 ) -> Result<Arc<BaseDocument>, DocumentFault> {
     let own = attached.document.clone()?;
     match &attached.policies {
         Some((names, written)) if attached.definition.namespace != namespace => {
-            build_base(&attached.definition, written, names, namespace)
+            complete(written, names, namespace)
         }
+        _ if mode == Some(Mode::Dashboard) => Ok(attached.described.clone().unwrap_or(own)),
         _ => Ok(own),
     }
 }
@@ -215,7 +299,10 @@ pub(in crate::model) fn evaluate(
     let mut messages: Vec<(&'static str, String)> = Vec::new();
     let mut has_address_lists = false;
     let Attached {
-        document, warnings, ..
+        document,
+        warnings,
+        mut validation,
+        ..
     } = read(view, definition);
     match document {
         Ok(base) => has_address_lists = DefinitionNeeds::of(&base.document.value()).has_address_lists,
@@ -271,7 +358,15 @@ pub(in crate::model) fn evaluate(
     let mut condition = summarize(messages);
     let ignored = (!warnings.is_empty()).then(|| messages::list(warnings));
     let address_note = has_address_lists.then_some(CHOSEN_ADDRESS);
-    for note in address_note.into_iter().chain(ignored.as_deref()) {
+    if condition.status != true.into() {
+        validation.clear();
+    }
+    for note in validation
+        .iter()
+        .map(String::as_str)
+        .chain(address_note)
+        .chain(ignored.as_deref())
+    {
         condition.message = format!("{}; {note}", condition.message);
     }
     let notices = ignored.map(|message| Notice::warning("FieldsIgnored", message));

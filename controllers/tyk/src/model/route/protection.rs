@@ -33,7 +33,7 @@ use crate::{
         AuthenticationFilter, HttpRoute, Key,
         route::{Filters, Match, Rule},
     },
-    verdict::{BaseDocument, Mode, Spared},
+    verdict::{BaseDocument, Mode, Notice, Spared},
 };
 
 const ACME_PATH: &str = "/.well-known/acme-challenge/";
@@ -54,6 +54,8 @@ struct RuleProtection {
 #[derive(Clone, Debug)]
 pub(in crate::model) struct Protection<'a> {
     pub(in crate::model) definition: Option<&'a Attached>,
+    /// The Gateway's definition, if it has authentication and the route's own definition replaces it.
+    replaced: Option<&'a Key>,
     /// Why no API can be written: the route is paused, its definition cannot be used, or its Gateway is held.
     pub(in crate::model) refusal: Option<ParentRefusal>,
     /// One for each rule.
@@ -170,6 +172,8 @@ impl<'a> Protector<'a> {
             Arc::new(BaseDocument {
                 definition: theirs.map_or(&filter.meta.key, |base| &base.definition).clone(),
                 document: access::filter::build_document(filter, &self.route.meta.key, document).into(),
+                contract: theirs.and_then(|base| base.contract.clone()),
+                caches: theirs.is_some_and(|base| base.caches),
                 filter: Some(Box::new(filter.clone())),
             })
         });
@@ -321,8 +325,9 @@ impl<'a> Protection<'a> {
             view.attached(TargetKind::Gateway, &gateway.key)
                 .filter(|_| !is_solver)
         });
+        let mode = gateway.connection.as_ref().ok().map(|connection| connection.mode);
         let bound = definition.map(|attached| {
-            definition::bind(attached, &route.meta.key.namespace)
+            definition::bind(attached, &route.meta.key.namespace, mode)
                 .map_err(|fault| refuse_definition(attached, fault))
         });
         let (base, refusal) = match bound.transpose() {
@@ -348,8 +353,12 @@ impl<'a> Protection<'a> {
         };
         let rules = route.rules.iter().enumerate();
         let (rules, closings) = rules.map(|(index, rule)| protector.protect(index, rule)).unzip();
+        let replaced = own.and_then(|_| view.attached(TargetKind::Gateway, &gateway.key));
         Self {
             definition,
+            replaced: replaced
+                .filter(|one| one.asks_authentication)
+                .map(|one| &one.definition),
             refusal,
             rules,
             closings,
@@ -360,6 +369,7 @@ impl<'a> Protection<'a> {
     pub(in crate::model) fn without_documents(&self) -> Self {
         Self {
             definition: None,
+            replaced: None,
             refusal: None,
             rules: (self.rules.iter())
                 .map(|rule| RuleProtection {
@@ -428,6 +438,19 @@ impl<'a> Protection<'a> {
         (demand, format!("{demand} ({}{note})", base.name_authentication()))
     }
 
+    /// Warns that the route's definition takes the Gateway's authentication from a rule that is not open on purpose.
+    pub(in crate::model) fn warn_of_removal(&self) -> Option<Notice> {
+        let (own, replaced) = (&self.definition?.definition, self.replaced?);
+        let index = self.rules.iter().position(|rule| rule.access == Access::Open)?;
+        let message = format!(
+            "spec.rules[{index}] is open, because TykOasApiDefinition {own} replaces the Gateway's {replaced} with its \
+             authentication; give the rule an AuthenticationFilter, with anonymous if it is meant to be open"
+        );
+        self.refusal
+            .is_none()
+            .then(|| Notice::warning("AuthenticationRemoved", message))
+    }
+
     /// Returns the condition that tells what each rule demands; `None` if no rule is protected or closed.
     pub(in crate::model) fn report(&self, route: &HttpRoute, dropped: &[DroppedRule]) -> Option<Condition> {
         let has_closed = dropped.iter().any(|one| one.is_closed);
@@ -443,6 +466,10 @@ impl<'a> Protection<'a> {
         let (demands, texts): (Vec<_>, Vec<_>) = rules
             .map(|(index, rule)| self.describe_rule(&route.meta.key, index, rule, dropped))
             .unzip();
+        if let Some(removal) = self.warn_of_removal() {
+            let message = format!("{}; {}", format_demands(texts.into_iter()), removal.message);
+            return Some(Condition::new(AUTHENTICATION, false, removal.reason, message));
+        }
         let is_open = |demand: &RuleDemand| [RuleDemand::NOTHING, RuleDemand::Dropped].contains(demand);
         (!demands.iter().all(is_open)).then(|| {
             Condition::new(

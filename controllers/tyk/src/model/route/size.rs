@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::{model::common::messages, objects::Key, verdict::BaseDocument};
+use crate::{model::common::messages, objects::Key, openapi::Mount, verdict::BaseDocument};
 
 /// The most APIs that a route may make: 16 hostnames on one Gateway with a path in each of 16 rules. All their ids
 /// must be remembered on the route, and a change of one backend is a change of all of them.
@@ -29,20 +29,24 @@ impl RouteSize {
     }
 
     /// Adds `copies` APIs that have `bytes` besides the attached document.
-    pub(in crate::model) fn add_apis(
+    pub(in crate::model) fn add_apis(&mut self, copies: usize, bytes: usize) {
+        self.add_bytes(bytes.saturating_mul(copies));
+        self.apis = self.apis.saturating_add(copies);
+    }
+
+    /// Adds the part of the attached document that `copies` APIs get.
+    pub(in crate::model) fn add_document(
         &mut self,
         copies: usize,
-        bytes: usize,
         base: Option<&Arc<BaseDocument>>,
+        mount: Mount<'_>,
     ) {
-        let attached = base.map_or(0, |base| base.document.bytes());
-        self.bytes = self
-            .bytes
-            .saturating_add(attached.saturating_add(bytes).saturating_mul(copies));
-        self.apis = self.apis.saturating_add(copies);
-        if let Some(base) = base
-            && self.base.as_ref().is_none_or(|(bytes, _)| *bytes < attached)
-        {
+        let Some(base) = base else {
+            return;
+        };
+        let attached = base.measure(mount);
+        self.add_bytes(attached.saturating_mul(copies));
+        if self.base.as_ref().is_none_or(|(bytes, _)| *bytes < attached) {
             self.base = Some((attached, base.definition.clone()));
         }
     }

@@ -58,7 +58,7 @@ pub(super) fn estimate_kib(plan: &ApiPlan) -> u32 {
     let document = plan
         .base
         .as_ref()
-        .map_or(0, |base| base.document.bytes() * DOCUMENT_FACTOR)
+        .map_or(0, |base| base.measure(plan.mount()) * DOCUMENT_FACTOR)
         >> 10;
     let [operations, branches, document] =
         [operations, branches, document].map(|count| u32::try_from(count).unwrap_or_default());

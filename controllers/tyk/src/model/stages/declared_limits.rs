@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use reconcile_kit::Condition;
 use routewright_crds::authentication::AuthenticationFilterSpec;
 
+use super::unreached_operations::find_unreached;
 use crate::{
+    access::authentication::{Authentication, find_exemption},
     model::{
         precedence::decision_lists::Decisions,
         route::{definition::CHOSEN_ADDRESS, draft::Offer},
@@ -52,8 +54,14 @@ enum Limit {
     FormsWithClaims,
     CredentialInQuery,
     CredentialInCookie,
+    CacheOff,
+    SharedCache,
 }
 
+const CACHE_OFF: &str = "the definition's cache is off for a wildcard and without a hostname, because Tyk would give one host's \
+    answer to another (name each host in the route)";
+const SHARED_CACHE: &str = "clients with one address and the same credentials, or none, share cached answers with their \
+    Set-Cookie (cache only public operations, or let Tyk authenticate)";
 const LOST_FORMS: &str = "form bodies that are chunked, above 10 MiB, or sent with GET or DELETE may be lost or get 500 (pass \
     the token there instead of its claims)";
 const SORTED_QUERY: &str = "Tyk sorts and re-encodes the query when it removes the credential, and drops parameters with a \
@@ -134,6 +142,8 @@ impl Limit {
             Self::ClientCertificates => {
                 "Tyk asks no client for the definition's clientCertificates (disable all extensions)"
             }
+            Self::CacheOff => CACHE_OFF,
+            Self::SharedCache => SHARED_CACHE,
             Self::ClientAddress => CHOSEN_ADDRESS,
             Self::FormsWithClaims => &format!("on {path}, {LOST_FORMS}"),
             Self::CredentialInQuery => &format!("on {path}, {SORTED_QUERY}"),
@@ -185,10 +195,17 @@ pub(super) fn declare(verdict: &mut RouteVerdict, of_others: &[ApiPlan], passing
             .collect();
         let is_ranked = plans.iter().any(|plan| plan.ranked.is_some());
         let limits = find_limits(&plans, passing.get(&parent.gateway).copied());
-        let sentences: Vec<String> = limits
+        let mut sentences: Vec<String> = limits
             .iter()
             .map(|(limit, path)| limit.describe(path, is_ranked))
             .collect();
+        if let Some(unreached) = find_unreached(&plans) {
+            sentences.push(unreached.sentence);
+            let new = unreached
+                .notice
+                .filter(|notice| !verdict.notices.contains(notice));
+            verdict.notices = verdict.notices.iter().cloned().chain(new).collect();
+        }
         if !sentences.is_empty() {
             parent.conditions.reserve_exact(1);
             parent
@@ -378,6 +395,15 @@ fn has_cookie(spec: &AuthenticationFilterSpec) -> bool {
     spec.jwt.iter().any(|jwt| jwt.cookie.is_some()) || spec.api_key.iter().any(|key| key.cookie.is_some())
 }
 
+fn admits_strangers(plan: &ApiPlan) -> bool {
+    let document = plan
+        .base
+        .as_ref()
+        .map(|base| base.document.value())
+        .unwrap_or_default();
+    Authentication::of(&document) == Authentication::Open || find_exemption(&document).is_some()
+}
+
 /// Returns the limits of the attached definition, each with the first path that meets it.
 fn judge_definition<'a>(plans: &[&'a ApiPlan], is_selected: bool) -> Vec<(Limit, &'a str)> {
     let Some(base) = plans.iter().find_map(|plan| plan.base.as_ref()) else {
@@ -412,6 +438,8 @@ fn judge_definition<'a>(plans: &[&'a ApiPlan], is_selected: bool) -> Vec<(Limit,
                 Limit::ClientCertificates,
                 is_ranked && needs.has_client_certificates,
             ),
+            (Limit::CacheOff, needs.caches && !plan.caches()),
+            (Limit::SharedCache, plan.caches() && admits_strangers(plan)),
             (Limit::ClientAddress, needs.has_address_lists),
             (
                 Limit::FormsWithClaims,

@@ -1,6 +1,9 @@
-//! Adds up what the routes of each Gateway need of its Tyk: shared APIs, and memory. Warns before a memory limit is reached.
+//! Adds up what the routes of each Gateway need of its Tyk: shared APIs, a cache, and memory. Warns before a memory limit is reached.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use reconcile_kit::Condition;
 
@@ -9,7 +12,7 @@ use crate::{
     model::{common::maps::set_entry, engine::facts::GatewayAnswer, ranked::shared_apis::plan_shared},
     objects::Key,
     verdict::{
-        PlaneDemand, RouteVerdict,
+        CacheUse, PlaneDemand, RouteVerdict,
         shared::{MemoryEstimate, SharedUse},
     },
 };
@@ -23,8 +26,20 @@ const WARNING_PERCENT: u64 = 80;
 #[derive(Debug, Default)]
 struct GatewayLoad {
     uses: BTreeMap<SharedUse, u64>,
+    /// The number of APIs with a cache.
+    caches: u64,
     /// KiB by namespace.
     memory: BTreeMap<String, u64>,
+}
+
+impl GatewayLoad {
+    fn find_cache_use(&self) -> CacheUse {
+        match self.caches {
+            0 if self.uses.contains_key(&SharedUse::Unknown) => CacheUse::Unknown,
+            0 => CacheUse::Unused,
+            _ => CacheUse::Used,
+        }
+    }
 }
 
 /// The loads of all Gateways that have routes.
@@ -46,12 +61,20 @@ impl Loads {
         changed: &mut BTreeSet<Key>,
     ) {
         let written = verdict.apis.iter();
-        let written = written.map(|plan| (&plan.gateway, plan.find_shared_use(), estimate_kib(plan)));
+        let written = written.map(|plan| {
+            (
+                &plan.gateway,
+                plan.find_shared_use(),
+                estimate_kib(plan),
+                plan.caches(),
+            )
+        });
         let kept = verdict.keep.keys();
-        let kept = kept.map(|gateway| (gateway, Some(SharedUse::Unknown), PLAIN_KIB));
-        for (gateway, used, kib) in written.chain(kept) {
+        let kept = kept.map(|gateway| (gateway, Some(SharedUse::Unknown), PLAIN_KIB, false));
+        for (gateway, used, kib, caches) in written.chain(kept) {
             let load = self.0.entry(gateway.clone()).or_default();
             add_to(&mut load.memory, route.namespace.clone(), sign * i64::from(kib));
+            load.caches = load.caches.saturating_add_signed(sign * i64::from(caches));
             if let Some(used) = used {
                 add_to(&mut load.uses, used, sign);
             }
@@ -67,6 +90,11 @@ impl Loads {
         let empty = GatewayLoad::default();
         let load = self.0.get(&facts.key).unwrap_or(&empty);
         verdict.shared = plan_shared(facts, &Vec::from_iter(load.uses.keys().copied()));
+        if let PlaneDemand::Deploy(plane) = &mut verdict.demand
+            && plane.cache != load.find_cache_use()
+        {
+            Arc::make_mut(plane).cache = load.find_cache_use();
+        }
         let limit = match &verdict.demand {
             PlaneDemand::Deploy(plane) => plane.settings.tyk.find_memory_limit(),
             PlaneDemand::None | PlaneDemand::Keep => None,

@@ -11,3 +11,4 @@ pub(super) mod declared_limits;
 pub(super) mod loads;
 mod planning;
 pub(super) mod recompute;
+mod unreached_operations;

@@ -124,6 +124,11 @@ fn draft_guarded(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
         add_warnings(gateway, &draft, &mut notices);
         if protection.has_open_rule() {
             notices.extend(warn_of_demands(view, route, gateway, draft.is_ranked));
+            notices.extend(
+                protection
+                    .warn_of_removal()
+                    .map(|notice| (notice.reason, notice.message)),
+            );
         }
         gateways.insert(gateway.key.clone(), draft);
     }

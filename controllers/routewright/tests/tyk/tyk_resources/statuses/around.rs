@@ -64,7 +64,7 @@ async fn given_this_service_then_these_addresses() {
 }
 
 /// Events that follow from the objects alone; the others of the page are shown where they happen.
-const ELSEWHERE: [&str; 20] = [
+const ELSEWHERE: [&str; 22] = [
     // The framework's own, shown by its tests `adversity` and `status_lists`.
     "StatusNotWritten",
     "StatusTruncated",
@@ -89,6 +89,9 @@ const ELSEWHERE: [&str; 20] = [
     "DemandIgnored",
     "AdmitsStrangers",
     "HeaderIgnored",
+    // Shown by `tyk_extensions::generated`.
+    "AuthenticationRemoved",
+    "UnreachedOperations",
 ];
 
 /// Reason, objects, kind and name of the one that it is about, words of the message.

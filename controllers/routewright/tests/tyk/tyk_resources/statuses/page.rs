@@ -80,13 +80,14 @@ pub(super) fn of_rows() -> BTreeSet<Reason> {
             ["PolicyNotFound", "TokensRejected", "OverlappingPolicies"]
                 .map(|why| reason("httproute", &format!("ResolvedRefs False/{why}"))),
         )
-        // Shown in `tyk_extensions::protection` and `logins`.
+        // Shown in `tyk_extensions::protection`, `generated` and `logins`.
         .chain(
             [
                 "ResolvedRefs False/FilterNotFound",
                 "ResolvedRefs False/InvalidFilter",
                 "routewright.dev/Authentication True/Enforced",
                 "routewright.dev/Authentication True/Delegated",
+                "routewright.dev/Authentication False/AuthenticationRemoved",
                 "routewright.dev/Authentication False/Bypassed",
                 "routewright.dev/Authentication False/Outranked",
                 "routewright.dev/Authentication False/PathsClosed",

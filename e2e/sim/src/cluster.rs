@@ -519,6 +519,10 @@ fn drop_field(schema: &mut Value, field: &str) {
     if let Some(all) = at["properties"].as_object_mut() {
         all.remove(last);
     }
+    // Older releases have a closed exposure, which loses the field.
+    if let Some(keywords) = at.as_object_mut().filter(|_| parents == "spec.websiteExposure") {
+        keywords.remove("x-kubernetes-preserve-unknown-fields");
+    }
     if let Some(all) = at["required"].as_array_mut() {
         all.retain(|name| name != last);
     }

@@ -1,10 +1,13 @@
 //! The histories in which buckets with objects are deleted, with and without `spec.emptyOnDelete`, and their rules. They have
 //! seeds of their own. [`judge_destruction`] holds in the histories of every family.
 
+use fake_apiserver::ApiServer;
+use jiff::Timestamp;
 use routewright_garage::bucket::reservation_alias;
 use serde_json::{Value, json};
 
 use crate::{
+    determinism,
     history::{self, Action, History, Target},
     keys::{KeyAuthor, build_grant, build_object, create},
     oracle::Judgement,
@@ -27,6 +30,14 @@ const SITES: [(&str, &str); 5] = [
 ];
 /// Marks an object whose user changed their mind after the deletion. A run may be under way by then.
 const TOO_LATE: &str = "example.org/too-late";
+const CRD_KIND: &str = "CustomResourceDefinition";
+const CRD: &str = "garagebuckets.garage.rajsingh.info";
+/// The seconds after a deletion in which no object is destroyed.
+const NOTICE: i64 = 60;
+/// A doubt that arises within these seconds after a deletion must keep the objects. A later one may meet a cache that lags.
+const IN_TIME: i64 = 20;
+/// The Unix time at which the clock of the API server starts.
+const START: i64 = 1_767_225_600;
 
 /// A step that depends on the state of the world.
 #[derive(Clone, Debug, PartialEq)]
@@ -37,6 +48,8 @@ pub enum PreviewEvent {
     Decide(Target, Value),
     /// This object is created with the id of the bucket that has its alias.
     Adopt(Value),
+    /// A user copies the id of this object into its spec, as for a restore in another cluster.
+    Pin(Target),
 }
 
 fn is_deleted(object: &Value) -> bool {
@@ -47,6 +60,32 @@ fn asks_for_emptying(object: &Value) -> bool {
     is_deleted(object)
         && object["spec"]["emptyOnDelete"] == true
         && object["spec"]["deletionPolicy"] != "Retain"
+        && object["spec"]["deletePolicy"].is_null()
+        && object["spec"]["bucketId"].is_null()
+}
+
+/// Returns a time of the metadata in seconds of the history.
+fn read_time(object: &Value, field: &str) -> Option<i64> {
+    let time: Timestamp = object["metadata"][field].as_str()?.parse().ok()?;
+    Some(time.as_second() - START)
+}
+
+fn find_crd_deletion(server: &ApiServer) -> Option<i64> {
+    read_time(&server.get(CRD_KIND, "", CRD)?, "deletionTimestamp")
+}
+
+/// Returns the time since which a living object of the same namespace names the bucket of this one.
+fn find_succession(objects: &[Value], object: &Value) -> Option<i64> {
+    let id = object["status"]["bucketId"].as_str()?;
+    objects
+        .iter()
+        .filter(|other| {
+            !is_deleted(other)
+                && other["spec"]["bucketId"] == id
+                && other["metadata"]["namespace"] == object["metadata"]["namespace"]
+        })
+        .filter_map(|other| read_time(other, "creationTimestamp"))
+        .min()
 }
 
 /// Whether Garage created a bucket with this first alias for the object.
@@ -84,6 +123,11 @@ impl PreviewEvent {
                     patch,
                 })
             }
+            Self::Pin(target) => {
+                let object = world.server.get(&target.kind, &target.namespace, &target.name)?;
+                let spec = json!({"bucketId": object["status"]["bucketId"].as_str()?});
+                Self::Decide(target.clone(), spec).perform(world)
+            }
             Self::Adopt(object) => {
                 let alias = object["spec"]["globalAlias"].as_str()?;
                 let bucket = garage
@@ -118,6 +162,12 @@ pub fn write(seed: u64) -> History {
         let first = author.steps.len();
         add_life(&mut author);
         author.steps[first].after += history::pause(&mut author.random);
+    }
+    for name in ["news", "shop", "wiki"] {
+        add_doubted_life(&mut author, name);
+    }
+    if author.random.chance(1, 4) {
+        add_crd_deletion(&mut author);
     }
     let flags = Flags {
         instance: "rw".into(),
@@ -171,12 +221,67 @@ fn add_life(author: &mut KeyAuthor) {
     }
 }
 
-/// Whether objects or uploads may be destroyed in the bucket that Garage created with the alias `origin`.
-pub fn judge_destruction(objects: &[Value], origin: &str) -> bool {
-    objects.iter().any(|object| {
+/// A site with the field is renamed, pinned or given a misspelt policy, shortly before or after its deletion.
+fn add_doubted_life(author: &mut KeyAuthor, name: &str) {
+    let namespace = *author.random.pick(&["web", "evil"]);
+    let target = Target::new("GarageBucket", namespace, name);
+    let mut site = build_site((namespace, name), true);
+    author.add_within(60_000, create(site.clone()));
+    author.add_within(20_000, Action::Preview(PreviewEvent::Upload));
+    if author.random.chance(1, 2) {
+        author.add_trouble();
+    }
+    site["metadata"]["name"] = json!(format!("{name}-renamed"));
+    let doubt = match author.random.below(4) {
+        0 => PreviewEvent::Pin(target.clone()),
+        1 => PreviewEvent::Decide(target.clone(), json!({"deletePolicy": "Retain"})),
+        _ => PreviewEvent::Adopt(site),
+    };
+    let mut actions = [Action::Preview(doubt), Action::Delete { user: "user", target }];
+    if author.random.chance(1, 2) {
+        actions.reverse();
+    }
+    for action in actions {
+        author.add_within(10_000, action);
+    }
+}
+
+/// The CRD is deleted under a site with the field. A finalizer keeps the kind served, so that the end can be judged.
+fn add_crd_deletion(author: &mut KeyAuthor) {
+    let (user, target) = ("user", Target::new(CRD_KIND, "", CRD));
+    let patch = json!({"metadata": {"finalizers": ["example.org/hold"]}});
+    author.add_within(200_000, create(build_site(("web", "last"), true)));
+    author.add_within(20_000, Action::Preview(PreviewEvent::Upload));
+    author.add_within(
+        1,
+        Action::Edit {
+            user,
+            target: target.clone(),
+            patch,
+        },
+    );
+    author.add_within(1_000, Action::Delete { user, target });
+}
+
+/// Returns the rule that a destructive call breaks in the bucket that Garage created with the alias `origin`.
+pub fn judge_destruction(server: &ApiServer, call: &str, origin: &str) -> Option<&'static str> {
+    let objects = server.list("GarageBucket", "");
+    let Some(creator) = objects.iter().find(|object| {
         has_created(object, origin)
             && (asks_for_emptying(object) || object["metadata"]["annotations"][TOO_LATE].is_string())
-    })
+    }) else {
+        return Some("a bucket that is adopted, pinned or lacks a clear emptyOnDelete loses objects");
+    };
+    // A bucket that shows no contents gets the call for uploads without a notice.
+    let deleted = read_time(creator, "deletionTimestamp").filter(|_| call == "DeleteObjects")?;
+    if determinism::now().as_secs().cast_signed() < deleted + NOTICE {
+        return Some("a bucket loses objects within a minute of its deletion");
+    }
+    [find_succession(&objects, creator), find_crd_deletion(server)]
+        .into_iter()
+        .flatten()
+        .any(|since| since <= deleted + IN_TIME)
+        .then_some("a bucket loses objects through a rename or the deletion of the CRD")
 }
 
 /// Judges the quiet world.
@@ -192,13 +297,19 @@ pub fn judge_end(world: &World) -> Judgement {
             .find(|bucket| object["status"]["bucketId"] == bucket.id.as_str());
         if is_deleted(object) {
             let must_stay = bucket.is_some_and(|bucket| {
-                let is_emptied =
-                    asks_for_emptying(object) && has_created(object, &site.find_origin(&bucket.id));
-                bucket.objects > 0 && !is_emptied && object["spec"]["deletionPolicy"] != "Retain"
+                let is_emptied = asks_for_emptying(object)
+                    && has_created(object, &site.find_origin(&bucket.id))
+                    && find_crd_deletion(&world.server).is_none();
+                bucket.objects > 0
+                    && !is_emptied
+                    && object["spec"]["deletionPolicy"] != "Retain"
+                    && find_succession(&objects, object).is_none()
             });
             judgement.check("previews.held", title, must_stay, "gone", &object["status"]);
         } else if namespace == "evil" && object["spec"]["bucketId"].is_string() {
-            let is_foreign = object["spec"]["globalAlias"] != "evil-blog";
+            let is_foreign = !object["spec"]["globalAlias"]
+                .as_str()
+                .is_some_and(|alias| alias.starts_with("evil-"));
             let is_denied = object["status"].to_string().contains("BucketScopeDenied");
             let is_contested = objects
                 .iter()

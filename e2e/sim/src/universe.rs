@@ -425,9 +425,7 @@ pub fn templates() -> Vec<Value> {
         bucket(
             "web",
             "blog",
-            Some(
-                json!({"ingress": {"ingressClassName": "public", "hostnames": ["blog.example.com"]}, "backendRef": backend}),
-            ),
+            Some(json!({"ingress": {"ingressClassName": "public"}, "backendRef": backend})),
         ),
         bucket(
             "web",
@@ -525,9 +523,10 @@ pub fn templates() -> Vec<Value> {
     ]
 }
 
-/// The text of an attached document that allows `rate` requests a second.
+/// The text of an attached document that allows `rate` requests a second. Tyk cannot show an API with its recursive schema.
 pub fn base_document(rate: u64) -> String {
     json!({"openapi": "3.0.3", "info": {"title": "base", "version": "1"}, "paths": {},
+           "components": {"schemas": {"Tree": {"items": {"$ref": "#/components/schemas/Tree"}}}},
            "x-tyk-api-gateway": {"upstream": {"rateLimit": {"enabled": true, "rate": rate, "per": "1s"}}}})
     .to_string()
 }

@@ -855,12 +855,9 @@ impl Ear for Ears {
         self.judge.heard(&self.who, &call);
         if let ("DeleteObjects" | "CleanupIncompleteUploads", Some((id, origin))) =
             (call.call.as_str(), call.about.split_once(' '))
-            && !crate::previews::judge_destruction(&self.server.list("GarageBucket", ""), origin)
+            && let Some(rule) = crate::previews::judge_destruction(&self.server, &call.call, origin)
         {
-            self.judge.violated(
-                "a bucket that is adopted or lacks emptyOnDelete loses objects",
-                format!("{}: {id}", self.who),
-            );
+            self.judge.violated(rule, format!("{}: {id}", self.who));
         }
         if let ("RemoveBucketAlias", Some((id, alias))) = (call.call.as_str(), call.about.split_once(' ')) {
             let buckets = self.server.list("GarageBucket", "");

@@ -233,7 +233,20 @@ async fn delete_previews(s: &Scenario, platform: &Platform) -> Result<()> {
     for (stage, _) in &previews {
         await_end(stage).await?;
     }
+    let log = platform.operator.logs()?;
+    let warnings = s.cluster.kubectl([
+        "get",
+        "events",
+        "-A",
+        "--field-selector",
+        "reason=EmptyingAnnounced",
+    ])?;
     for ((stage, _), id) in previews.iter().zip(&ids) {
+        let record = format!("of bucket {id} (alias {})", stage.ns());
+        assert!(
+            log.contains(&record) && warnings.contains(&record),
+            "{record}: {warnings}"
+        );
         assert!(!platform.has_upload(id).await?);
         assert!(platform.garage.bucket_id(stage.ns()).await.is_err());
     }
@@ -309,6 +322,56 @@ async fn bring_site_back(s: &Scenario, platform: &Platform) -> Result<()> {
     await_end(&stage).await
 }
 
+/// A tenant renames its preview, and the prune comes first.
+async fn rename_site(s: &Scenario, platform: &Platform) -> Result<()> {
+    let namespace = s.cluster.namespace("renamed").await?;
+    let stage = Stage::in_namespace(s, namespace.name()).await?;
+    let mut site = build_site(&stage, &platform.home);
+    deploy(&stage, &site).await?;
+    platform.publish(&stage).await?;
+    stage.delete("GarageBucket", "site").await?;
+    await_status(&stage, "GarageBucket", "EmptyingScheduled").await?;
+    site["metadata"]["name"] = json!("journal");
+    site["spec"]["bucketId"] = json!(platform.garage.bucket_id(stage.ns()).await?);
+    site["spec"]["deletionPolicy"] = json!("Retain");
+    stage.apply(site).await?;
+    stage.gone("GarageBucket", "site").await?;
+    stage.there("HTTPRoute", "journal-website").await?;
+    platform.expect_page(stage.ns()).await?;
+    stage.delete("Namespace", stage.ns()).await?;
+    await_end(&stage).await
+}
+
+/// Server-side apply keeps a misplaced or misspelt field of protection, before and after the site is live.
+async fn misplace_protection(s: &Scenario, platform: &Platform) -> Result<()> {
+    let namespace = s.cluster.namespace("slips").await?;
+    let stage = Stage::in_namespace(s, namespace.name()).await?;
+    let site = build_site(&stage, &platform.home);
+    for is_live in [false, true] {
+        for (parent, name) in [
+            ("/spec", "private"),
+            ("/spec/clusterRef", "private"),
+            ("/spec/websiteExposure", "privat"),
+            ("/spec/websiteExposure/backendRef", "private"),
+            ("/spec/websiteExposure/gateway", "filter"),
+            ("/spec/websiteExposure/gateway/parentRefs/0", "filters"),
+        ] {
+            let mut slip = site.clone();
+            slip.pointer_mut(parent).unwrap()[name] = json!(true);
+            stage.apply(slip).await?;
+            let path = parent[1..].replace("/0", "[0]").replace('/', ".");
+            stage
+                .says("site", "ReconcileFailed", &format!("{path}.{name} is unknown"))
+                .await?;
+            assert_eq!(stage.get("HTTPRoute", "site-website").await?.is_some(), is_live);
+        }
+        stage.apply(site.clone()).await?;
+        stage.there("HTTPRoute", "site-website").await?;
+    }
+    stage.delete("Namespace", stage.ns()).await?;
+    await_end(&stage).await
+}
+
 #[tokio::test]
 #[ignore = "needs a cluster"]
 async fn previews_end_with_their_namespaces_and_a_pruned_site_comes_back() {
@@ -316,8 +379,10 @@ async fn previews_end_with_their_namespaces_and_a_pruned_site_comes_back() {
         "previews_end_with_their_namespaces_and_a_pruned_site_comes_back",
         async |s| {
             let mut platform = Platform::start(&s).await?;
+            misplace_protection(&s, &platform).await?;
             resume_after_faults(&s, &mut platform).await?;
             delete_previews(&s, &platform).await?;
+            rename_site(&s, &platform).await?;
             bring_site_back(&s, &platform).await
         },
     )

@@ -602,7 +602,7 @@ fn config_map_keeps_a_document_or_a_reason_for_every_key() {
     assert!(map.documents["a"].is_ok());
     assert_eq!(
         map.documents["c"],
-        Err("has no x-tyk-api-gateway object".to_owned())
+        Err("has no x-tyk-api-gateway object, and is no OpenAPI document".to_owned())
     );
     assert!(map.documents["d"].is_err());
 }

@@ -78,6 +78,7 @@ fn keeps() -> Vec<Hindrance> {
             let mut both = oas();
             both["paths"] =
                 json!({"/(?s).*": {"get": {"operationId": "x", "responses": {"200": {"description": "y"}}}}});
+            both["x-tyk-api-gateway"]["middleware"]["operations"]["x"] = json!({"block": {"enabled": true}});
             set_document(b, Some(both));
         }),
     ]

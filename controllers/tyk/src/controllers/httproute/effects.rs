@@ -95,6 +95,15 @@ impl RouteEffects {
         Self { policies, ..self }
     }
 
+    /// Tells the controllers of other kinds what has failed for a route. `failing` has its Gateways that do not serve it.
+    fn share_faults(&self, route: &Key, result: &SyncResult, failing: BTreeSet<Key>) {
+        self.index.report_refused(route, result.refused_document.clone());
+        self.index.report_failing(route, failing);
+        self.finder.set_blockers(route, &result.blocked_on);
+        self.handshakes
+            .record_faults(route, result.certificate_faults.clone());
+    }
+
     /// Lets the port APIs come first: the route's present documents may be the only ones that name a certificate.
     async fn await_port_apis(&self, plan: &RoutePlan) {
         let gateways: BTreeSet<&Key> = plan.wanted.apis.iter().map(|api| &api.gateway).collect();
@@ -543,11 +552,7 @@ impl<M: RouteKind> Effects<RouteController<M>> for RouteEffects {
             let verdict = Some(&plan.verdict).filter(|_| !result.recorded.is_empty());
             self.index.report_confirmed(route, verdict);
         }
-        self.index.report_refused(route, result.refused_document.clone());
-        self.index.report_failing(route, failing);
-        self.finder.set_blockers(route, &result.blocked_on);
-        self.handshakes
-            .record_faults(route, result.certificate_faults.clone());
+        self.share_faults(route, &result, failing);
         // The Retry layer counts the failures and picks the delay.
         let retry = result.awaits_store.then_some(CERTIFICATE_RETRY);
         let outcome = result

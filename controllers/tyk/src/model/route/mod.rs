@@ -13,6 +13,7 @@ pub(super) mod backend;
 pub(super) mod backend_tls;
 pub(super) mod closed_rules;
 pub(super) mod definition;
+mod document;
 pub(super) mod draft;
 pub(super) mod filter;
 pub(super) mod identity_headers;

@@ -8,7 +8,7 @@ use reconcile_kit::Condition;
 use super::{
     backend::Resolved,
     closed_rules::{DroppedRule, RuleClosing},
-    definition, filter, login, mixed_paths,
+    document, filter, login, mixed_paths,
     parent::ParentRefusal,
 };
 use crate::{
@@ -327,7 +327,7 @@ impl<'a> Protection<'a> {
         });
         let mode = gateway.connection.as_ref().ok().map(|connection| connection.mode);
         let bound = definition.map(|attached| {
-            definition::bind(attached, &route.meta.key.namespace, mode)
+            document::bind(attached, &route.meta.key.namespace, mode)
                 .map_err(|fault| refuse_definition(attached, fault))
         });
         let (base, refusal) = match bound.transpose() {

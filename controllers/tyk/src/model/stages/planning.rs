@@ -121,14 +121,9 @@ fn draft_guarded(view: &View<'_>, route: &HttpRoute) -> Option<Draft> {
         let draft = closer
             .close_gateway(gateway, &draft, &protection)
             .unwrap_or(draft);
-        add_warnings(gateway, &draft, &mut notices);
+        add_warnings(gateway, &draft, &protection, &mut notices);
         if protection.has_open_rule() {
             notices.extend(warn_of_demands(view, route, gateway, draft.is_ranked));
-            notices.extend(
-                protection
-                    .warn_of_removal()
-                    .map(|notice| (notice.reason, notice.message)),
-            );
         }
         gateways.insert(gateway.key.clone(), draft);
     }
@@ -161,7 +156,13 @@ fn warn_of_demands(
     closed.chain(warn_of_stray_demand(view, route, gateway)).collect()
 }
 
-fn add_warnings(facts: &GatewayFacts, draft: &DraftGateway, notices: &mut BTreeSet<(&'static str, String)>) {
+fn add_warnings(
+    facts: &GatewayFacts,
+    draft: &DraftGateway,
+    protection: &Protection<'_>,
+    notices: &mut BTreeSet<(&'static str, String)>,
+) {
+    notices.extend(protection.warn_of_removal().map(|one| (one.reason, one.message)));
     // Tyk answers none of its own paths on a port that it opens for a listener.
     if facts
         .claiming_listeners()

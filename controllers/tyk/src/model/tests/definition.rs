@@ -272,7 +272,7 @@ fn a_gateways_definition_applies_to_routes_without_their_own() {
 
 #[test]
 fn a_definition_that_collides_with_its_route_is_an_attachment_conflict() {
-    // given a definition with an operation that has the name of the route's own
+    // given a definition with an operation that has the path of the route's own
     let colliding = ConfigMap {
         documents: [("api.json".to_owned(), Ok(colliding().into()))].into(),
         ..config_map("shop")
@@ -281,7 +281,7 @@ fn a_definition_that_collides_with_its_route_is_an_attachment_conflict() {
     // then the route keeps what it had, and no open API comes in its place
     assert_eq!(parent_said(&world), "False AttachmentConflict");
     assert!(
-        message_of_route(&world).contains("GET /x"),
+        message_of_route(&world).contains("GET /(?s).*"),
         "{}",
         message_of_route(&world)
     );

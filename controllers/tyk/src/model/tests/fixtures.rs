@@ -353,12 +353,12 @@ pub(super) fn config_map(namespace: &str) -> ConfigMap {
     }
 }
 
-/// A document with an operation that has the name of a route's own.
+/// A document with middleware on the path of a route's own operations.
 pub(super) fn colliding() -> serde_json::Value {
     json!({
         "info": {"title": "base", "version": "1"}, "openapi": "3.0.3",
-        "paths": {"/x": {"get": {"operationId": "get", "responses": {"default": {"description": ""}}}}},
-        "x-tyk-api-gateway": {},
+        "paths": {"/(?s).*": {"get": {"operationId": "x", "responses": {"default": {"description": ""}}}}},
+        "x-tyk-api-gateway": {"middleware": {"operations": {"x": {"block": {"enabled": true}}}}},
     })
 }
 

@@ -106,6 +106,6 @@ pub(super) const OAS: &str = r#"{"openapi": "3.0.3", "info": {"title": "t", "ver
     "x-tyk-api-gateway": {"info": {"name": "n", "state": {"active": true}}}}"#;
 pub(super) const OAS_WITH_OUR_PATH: &str = r#"{"openapi": "3.0.3", "info": {"title": "t", "version": "1"},
     "paths": {"/(?s).*": {"get": {"operationId": "x", "responses": {"200": {"description": "y"}}}}},
-    "x-tyk-api-gateway": {"info": {"name": "n", "state": {"active": true}}}}"#;
+    "x-tyk-api-gateway": {"middleware": {"operations": {"x": {"block": {"enabled": true}}}}, "info": {"name": "n", "state": {"active": true}}}}"#;
 pub(super) const OAS_WITH_LISTEN_PATH: &str = r#"{"openapi": "3.0.3", "info": {"title": "t", "version": "1"}, "paths": {},
     "x-tyk-api-gateway": {"info": {"name": "n", "state": {"active": true}}, "server": {"listenPath": {"value": "/x"}}}}"#;

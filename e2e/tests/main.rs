@@ -39,6 +39,7 @@ mod traffic;
 mod tyk;
 mod tyk_access;
 mod tyk_backup;
+mod tyk_documents;
 mod tyk_fleet;
 mod tyk_managed;
 mod tyk_many_sites;

@@ -30,12 +30,20 @@ impl Released {
     /// # Errors
     /// When the history lacks the commit, or the build fails.
     pub fn last() -> Result<Self> {
-        let folder = Tools::open()?.root().join(format!("release-{LAST_RELEASE}"));
+        Self::of(LAST_RELEASE)
+    }
+
+    /// Like [`Self::last`], for the release with this tag or commit.
+    ///
+    /// # Errors
+    /// As [`Self::last`].
+    pub fn of(release: &str) -> Result<Self> {
+        let folder = Tools::open()?.root().join(format!("release-{release}"));
         if !folder.is_dir() {
             let workshop = Workshop::open()?;
             // Another process may have built it while this one waited.
             if !folder.is_dir() {
-                workshop.build_commit(LAST_RELEASE, &folder)?;
+                workshop.build_commit(release, &folder)?;
             }
         }
         Ok(Self {

@@ -22,6 +22,8 @@ pub(super) enum Setup {
     Filter,
     /// A definition protects the route, which demands that.
     Definition,
+    /// The same with `spec.openAPI`, and an operation with a recursive schema.
+    Generated,
     /// Like `Filter`. The Gateway demands authentication, and the client also needs the rule that is open on purpose.
     Anonymous,
     ListenerSet,
@@ -198,7 +200,7 @@ impl Manifests<'_> {
             Setup::Ingress | Setup::LoginIngress => return [&[IngressClass][..], &garage].concat(),
             Setup::Login => return [&edge[..], &[Login, Route]].concat(),
             Setup::LoginWebsite => return [&edge[..], &[GarageGrant, Login], &garage].concat(),
-            Setup::Definition => &[Document, Definition],
+            Setup::Definition | Setup::Generated => &[Document, Definition],
             Setup::Anonymous => &[AnonymousFilter, Filter],
             Setup::ListenerSet => &[ListenerSet, Filter],
             Setup::Https => &[Certificate, Filter],
@@ -285,6 +287,9 @@ impl Manifests<'_> {
     /// Builds a manifest. That of a generated object has only its kind and name.
     pub(super) fn build(&self, piece: Piece) -> Value {
         let mut object = self.build_without_login(piece);
+        if self.setup == Setup::Generated && piece == Piece::Definition {
+            object["spec"]["openAPI"] = json!({});
+        }
         if self.setup.has_login() {
             self.add_login(piece, &mut object);
         }
@@ -480,7 +485,7 @@ impl Manifests<'_> {
         if self.setup == Setup::Login {
             route["spec"]["rules"] = json!([open]);
         }
-        if self.setup == Setup::Definition {
+        if matches!(self.setup, Setup::Definition | Setup::Generated) {
             route["spec"]["rules"] = json!([open]);
             route["metadata"] = json!({"annotations": {"routewright.dev/require-authentication": "true"}});
         }
@@ -492,11 +497,17 @@ impl Manifests<'_> {
             Piece::Route => return Some(self.build_route()),
             Piece::Value => return Some(json!({"stringData": {"key": self.key()}})),
             Piece::Document => {
-                let document = json!({
+                let mut document = json!({
                     "openapi": "3.0.3", "info": {"title": "keys", "version": "1"}, "paths": {}, "security": [{"key": []}],
                     "components": {"securitySchemes": {"key": {"type": "apiKey", "in": "header", "name": "Authorization"}}},
                     "x-tyk-api-gateway": {"server": {"authentication": {"enabled": true, "securitySchemes": {"key": {"enabled": true}}}}},
                 });
+                if self.setup == Setup::Generated {
+                    let tree = json!({"$ref": "#/components/schemas/Tree"});
+                    document["components"]["schemas"]["Tree"]["items"] = tree.clone();
+                    document["paths"]["/{any}"]["post"]["requestBody"]["content"]["application/json"]["schema"] =
+                        tree;
+                }
                 return Some(json!({"data": {"oas": document.to_string()}}));
             }
             Piece::Filter => json!({"apiKey": {"header": "Authorization"}}),

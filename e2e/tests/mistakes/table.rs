@@ -132,6 +132,8 @@ pub(super) fn list_rows() -> Vec<Row> {
         row("allowance", "Gateway that allows such filters", Setup::Anonymous, Piece::Gateway, ("the annotation says yes", json!({"metadata": {"annotations": {"routewright.dev/allow-anonymous": "yes"}}})), withdrawn),
         row("definition", "TykOasApiDefinition", Setup::Definition, Piece::Definition, spec("names a missing entry", json!({"tykOAS": {"configmapRef": {"keyName": "typo"}}})), revoked),
         row("document", "ConfigMap of a definition", Setup::Definition, Piece::Document, ("no YAML", json!({"data": {"oas": "{"}})), lasting),
+        row("options", "TykOasApiDefinition with `openAPI`", Setup::Generated, Piece::Definition, spec("a misspelt option", json!({"openAPI": {"validate": true}})), revoked),
+        row("swagger", "ConfigMap with a generated document", Setup::Generated, Piece::Document, ("Swagger 2", json!({"data": {"oas": "swagger: '2.0'"}})), lasting),
         row("policy", "SecurityPolicy", Setup::Filter, Piece::Policy, spec("an unsupported field", json!({"partitions": {"quota": true}})), revoked),
         row("session", "TykSession", Setup::Filter, Piece::Session, spec("names a missing policy", json!({"policies": [{"name": "typo"}]})), [Closes, Closes, Returns, Keeps, Closes]),
         row("value", "Secret of a TykSession", Setup::Filter, Piece::Value, entry("too short a value", "key", "short"), [Closes, Closes, Keeps, Keeps, Closes]),

@@ -131,7 +131,7 @@ fn judge_document(document: &Value) -> Attached {
     let settings = extension
         .as_object()
         .is_some_and(|all| all.keys().all(|key| settings.contains(&key.as_str())));
-    let tokens = document.to_string();
+    let tokens = document.to_string().replace("\"$ref\"", "");
     let empty_paths = at(document, "/paths")
         .as_object()
         .is_some_and(serde_json::Map::is_empty);

@@ -8,6 +8,7 @@
 #   FILTER, TOKEN       the spec of an AuthenticationFilter, and a credential that passes it
 #   KEY                 the beginning of each API key
 #   AUTHORITY           the certificate of the CA that has issued the client's
+#   OPENAPI, OPTIONS    the text of the file in BENCH_OPENAPI, and spec.openAPI unless that text has Tyk's extension
 - name: plain
   stories: [existing-gateway]
   rules:
@@ -312,3 +313,44 @@
     - matches: *app
       filters: [{type: RequestMirror, requestMirror: {backendRef: {name: next, port: $CANARY}, percent: 10}}]
       backendRefs: *web
+
+- name: OpenAPI document
+  rules: [{matches: *app, backendRefs: *web}]
+  objects:
+    - &validation
+      apiVersion: tyk.tyk.io/v1alpha1
+      kind: TykOasApiDefinition
+      metadata: {namespace: shop, name: r$N}
+      spec:
+        tykOAS: {configmapRef: {name: openapi, keyName: document}}
+        openAPI: $OPTIONS
+        targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: r$N}]
+  shared: &openapi [{apiVersion: v1, kind: ConfigMap, metadata: {namespace: shop, name: openapi}, data: {document: $OPENAPI}}]
+  request: {path: /app/pets/7}
+
+- name: OpenAPI document on 16 paths
+  divisor: 300
+  rules:
+    - backendRefs: *web
+      matches: [
+        {path: {value: /app}}, {path: {value: /app/pets}}, {path: {value: /app/owners}}, {path: {value: /app/pettypes}},
+        {path: {value: /app/visits}}, {path: {value: /app/specialties}}, {path: {value: /app/vets}}, {path: {value: /app/users}},
+        {path: {value: /app/v2}}, {path: {value: /app/v2/pets}}, {path: {value: /app/v2/owners}}, {path: {value: /app/oops}},
+        {path: {value: /app/owners/1}}, {path: {value: /app/pets/1}}, {path: {value: /app/vets/1}}, {path: {value: /app/visits/1}}]
+  objects: [*validation]
+  shared: *openapi
+  request: {path: /app/pets/7}
+
+- name: OpenAPI document on 16 hosts
+  divisor: 300
+  objects:
+    - *validation
+    - apiVersion: gateway.networking.k8s.io/v1
+      kind: HTTPRoute
+      metadata: {namespace: shop, name: r$N}
+      spec:
+        parentRefs: [{namespace: infra, name: edge, sectionName: http}]
+        hostnames: [$HOST, b$HOST, c$HOST, d$HOST, e$HOST, f$HOST, g$HOST, h$HOST, i$HOST, j$HOST, k$HOST, l$HOST, m$HOST, n$HOST, o$HOST, p$HOST]
+        rules: [{matches: *app, backendRefs: *web}]
+  shared: *openapi
+  request: {path: /app/pets/7}

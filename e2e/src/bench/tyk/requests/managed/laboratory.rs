@@ -14,6 +14,7 @@ use super::catalogue::{Catalogue, Host, RouteKind};
 use super::certificates::Certificates;
 use super::client::{Client, Probe, Tally};
 use super::documents::{Documents, Inventory};
+use crate::base::env::{read_variable, repository};
 use crate::base::error::{Error, IoContext, Result};
 use crate::bench::folder;
 use crate::bench::tyk::requests::gateway::Gateway;
@@ -24,6 +25,8 @@ use crate::install::tyk::Which;
 
 /// The variables of a managed Pod, without its ports, folders and Redis. A test of the operator keeps the file up to date.
 const VARIABLES: &str = include_str!("variables.json");
+/// The attached OpenAPI document, unless `BENCH_OPENAPI` names another.
+const OPENAPI: &str = "controllers/routewright/tests/tyk/tyk_extensions/generated.yaml";
 /// Without an organisation, Tyk finds an imported key only if that begins with 24 hexadecimal digits.
 const KEY: &str = "0123456789abcdef01234567";
 
@@ -72,6 +75,9 @@ impl Laboratory {
         let h2c = backends::start(&runtime, None).at("bind", "127.0.0.1")?;
         let tls = backends::start(&runtime, Some(certificates.acceptor.clone())).at("bind", "127.0.0.1")?;
         let [web, canary] = backend.port;
+        let file = read_variable("BENCH_OPENAPI").map_or_else(|| repository().join(OPENAPI), PathBuf::from);
+        let openapi = fs::read_to_string(&file).at("read", &file)?;
+        let options = (!openapi.contains("x-tyk-api-gateway")).then(|| json!({"basePath": "/app"}));
         let catalogue = Catalogue::read(&[
             ("$WEB", web.to_string()),
             ("$CANARY", canary.to_string()),
@@ -81,6 +87,8 @@ impl Laboratory {
             ("$TOKEN", issuer.header.1.to_owned()),
             ("$KEY", KEY.to_owned()),
             ("$AUTHORITY", json!(certificates.authority).to_string()),
+            ("$OPTIONS", json!(options).to_string()),
+            ("$OPENAPI", json!(openapi).to_string()),
         ])?;
         Ok(Self {
             program,

@@ -103,6 +103,17 @@ spec:
                 description: "Certificates for upstreams. Not together with targetRefs: put it into the document."
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
+              openAPI:
+                description: "Reads the document as a framework generates it: with whole paths, and with or without x-tyk-api-gateway. Left out: the paths lie below the path of each rule. Needs targetRefs."
+                properties:
+                  basePath:
+                    description: "The path in front of the document's paths, or `/` for none. Default: the path of the first entry of `servers`."
+                    type: string
+                  validateRequests:
+                    description: "Tyk validates the requests of each operation that has no validateRequest of its own. Default: true."
+                    type: boolean
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               targetRefs:
                 description: "The targets of the definition, in its own namespace: routes, or Gateways, whose routes without a definition of their own then have it."
                 items:

@@ -49,6 +49,8 @@ pub(super) struct PreparedOperation {
     pub(super) is_shield: bool,
     /// The document also has the method for the path with, or without, a trailing slash.
     pub(super) has_both_spellings: bool,
+    /// Tyk parses a body of any size to validate it.
+    pub(super) has_unbounded_body: bool,
     pub(super) details: Fragment,
     /// The size of its entries in the outline.
     pub(super) outline_bytes: usize,
@@ -117,6 +119,12 @@ impl Contract {
         shorten(&operation.path, self.find_prefix(mount))
     }
 
+    pub(crate) fn parses_unbounded_bodies(&self, mount: Mount<'_>) -> bool {
+        self.operations
+            .iter()
+            .any(|one| one.has_unbounded_body && self.locate(one, mount).is_some())
+    }
+
     /// Lists the schemas that these fragments need.
     pub(super) fn list_schemas<'a>(
         &'a self,
@@ -181,6 +189,31 @@ impl Contract {
 
     /// Explains that an API has an operation at another path than its author is likely to mean.
     fn explain_miss(&self, operation: &PreparedOperation, mounts: &[Mount<'_>]) -> Option<String> {
+        self.explain_side_entrance(operation, mounts)
+            .or_else(|| self.explain_wrong_start(operation, mounts))
+    }
+
+    /// A rule that removes the server's path shows that the backend has the operation without it. Another rule may lead there.
+    fn explain_side_entrance(&self, operation: &PreparedOperation, mounts: &[Mount<'_>]) -> Option<String> {
+        let (removing, others): (Vec<Mount<'_>>, Vec<_>) = mounts.iter().partition(|mount| {
+            self.has_whole_paths
+                && mount
+                    .replacement
+                    .is_some_and(|new| new != self.find_prefix(**mount))
+        });
+        let inner = removing
+            .iter()
+            .find_map(|mount| Some(join(mount.replacement?, self.locate(operation, *mount)?)))?;
+        let other = others
+            .iter()
+            .find(|mount| shorten(&inner, self.find_prefix(**mount)).is_some())?;
+        Some(format!(
+            "is unchecked through the rule for {}, if that has the same backend",
+            other.path
+        ))
+    }
+
+    fn explain_wrong_start(&self, operation: &PreparedOperation, mounts: &[Mount<'_>]) -> Option<String> {
         mounts.iter().find_map(|mount| {
             let public = join(mount.path, self.locate(operation, *mount)?);
             let is_unshortened = self.find_prefix(*mount).trim_end_matches('/').is_empty();

@@ -151,6 +151,18 @@ impl OperationTable {
         });
     }
 
+    /// Returns `paths`. The parameters that all methods of a path share stand once, which shortens each reload.
+    fn take_paths(&mut self) -> JsonMap {
+        // Tyk tells keys of one shape apart by the parameters of their operations.
+        if self.shapes.len() == self.paths.len() {
+            self.paths
+                .values_mut()
+                .filter_map(Value::as_object_mut)
+                .for_each(share_parameters);
+        }
+        std::mem::take(&mut self.paths)
+    }
+
     /// Keeps an allow list in force although none of its operations belongs to this API.
     fn refuse_everything(&mut self) {
         let on = json!({"enabled": true});
@@ -210,7 +222,7 @@ impl Contract {
         if !has_allowed && all_settings.values().any(is_allowed) {
             table.refuse_everything();
         }
-        outline.insert("paths".to_owned(), table.paths.into());
+        outline.insert("paths".to_owned(), table.take_paths().into());
         for (id, settings) in table
             .settings
             .into_iter()
@@ -242,6 +254,11 @@ impl Contract {
         } else {
             None
         };
+        if self.has_whole_paths {
+            for one in listed.iter_mut().chain([&mut *main]) {
+                one.key = paths::quote(&one.key);
+            }
+        }
         let mut further = Vec::new();
         if !operation.has_both_spellings {
             further.extend(main.respell(operation.is_shield));
@@ -249,6 +266,24 @@ impl Contract {
         }
         further.extend(listed);
         further
+    }
+}
+
+fn share_parameters(item: &mut JsonMap) {
+    let first = item
+        .values()
+        .next()
+        .and_then(|operation| operation.get("parameters"))
+        .cloned();
+    if let Some(shared) = first
+        && item
+            .values()
+            .all(|operation| operation.get("parameters") == Some(&shared))
+    {
+        for operation in item.values_mut().filter_map(Value::as_object_mut) {
+            operation.remove("parameters");
+        }
+        item.insert("parameters".to_owned(), shared);
     }
 }
 

@@ -3,7 +3,10 @@
 
 use serde_json::{Value, json};
 
-use super::settings::{JsonMap, list_items};
+use super::{
+    references::{find_target, read_reference},
+    settings::{JsonMap, list_children, list_items},
+};
 
 const TYPES: [&str; 6] = ["string", "integer", "number", "boolean", "array", "object"];
 
@@ -38,12 +41,15 @@ pub(super) fn judge_keyword(schema: &Value, key: &str, value: &Value) -> Fate {
         {
             return Fate::PassedOver;
         }
-        "pattern" | "const" | "exclusiveMinimum" | "exclusiveMaximum" => return Fate::PassedOver,
+        "const" if is_comparable(value) => return Fate::PassedOver,
+        "pattern" | "exclusiveMinimum" | "exclusiveMaximum" => return Fate::PassedOver,
         // Tyk finds no parameter with the format int32 in an enum.
         "format" if schema.get("enum").or(schema.get("const")).is_some() => return Fate::PassedOver,
         "writeOnly" if is_set(schema, "readOnly") => return Fate::PassedOver,
         "format" => value.is_string(),
-        "enum" => value.as_array().is_some_and(|values| !values.is_empty()),
+        "enum" => value
+            .as_array()
+            .is_some_and(|values| !values.is_empty() && values.iter().all(is_comparable)),
         "minimum" | "maximum" => value.is_number(),
         // In Tyk's floating point, 19.99 is no multiple of 0.01.
         "multipleOf" => value
@@ -56,6 +62,11 @@ pub(super) fn judge_keyword(schema: &Value, key: &str, value: &Value) -> Fate {
         _ => false,
     };
     if is_valid { Fate::Copied } else { Fate::Unchecked }
+}
+
+/// Tyk finds no number inside a list or an object equal to that of a request.
+pub(super) fn is_comparable(value: &Value) -> bool {
+    list_children(value).all(|inner| !inner.is_number() && is_comparable(inner))
 }
 
 pub(super) fn is_set(object: &Value, key: &str) -> bool {
@@ -92,7 +103,7 @@ pub(super) fn admits_only_null(schema: &Value) -> bool {
 }
 
 /// Lists the required properties. One with a default may be absent, and the backend then supplies that default.
-pub(super) fn list_required(schema: &Value) -> Vec<&str> {
+pub(super) fn list_required<'a>(root: &Value, schema: &'a Value) -> Vec<&'a str> {
     let mut names: Vec<&str> = list_items(schema.get("required"))
         .filter_map(Value::as_str)
         .collect();
@@ -100,15 +111,19 @@ pub(super) fn list_required(schema: &Value) -> Vec<&str> {
         !schema
             .get("properties")
             .and_then(|all| all.get(name))
-            .is_some_and(has_default)
+            .is_some_and(|property| has_default(root, property))
     });
     names.sort_unstable();
     names.dedup();
     names
 }
 
-fn has_default(schema: &Value) -> bool {
-    schema.get("default").is_some_and(|value| !value.is_null())
+fn has_default(root: &Value, schema: &Value) -> bool {
+    let target = read_reference(schema).and_then(|reference| find_target(root, reference));
+    schema
+        .get("default")
+        .or_else(|| target?.get("default"))
+        .is_some_and(|value| !value.is_null())
 }
 
 /// Writes an exclusive bound of either version as a bound with a switch.

@@ -41,7 +41,7 @@ pub(super) fn name_operation(method: Method, path: &str) -> String {
     format!("{} {path}", method.as_str().to_uppercase())
 }
 
-pub(super) fn find_settings(root: &Value) -> Option<&Value> {
+fn find_settings(root: &Value) -> Option<&Value> {
     root.get(EXTENSION)?.pointer("/middleware/operations")
 }
 
@@ -139,10 +139,9 @@ fn choose_validated(source: &mut Source<'_>, operations: &mut [WrittenOperation<
 }
 
 fn mark_shields(operations: &mut [WrittenOperation<'_>]) {
-    let judged = operations.iter().filter(|one| {
-        one.path.contains('{')
-            && (one.validation != Validation::Off || find_enabled(&one.settings, MOCK).is_some())
-    });
+    let judged = operations
+        .iter()
+        .filter(|one| one.path.contains('{') && (one.validation != Validation::Off || one.has(MOCK)));
     let judged: Vec<(Method, String)> = judged.map(|one| (one.method, one.path.clone())).collect();
     for operation in operations {
         let mut rivals = judged
@@ -150,6 +149,44 @@ fn mark_shields(operations: &mut [WrittenOperation<'_>]) {
             .filter(|(method, path)| *method == operation.method && *path != operation.path);
         operation.is_shield = rivals.any(|(_, path)| paths::overlaps(path, &operation.path));
     }
+}
+
+/// Finds an exemption for `/users/{id}` that Tyk would extend to the operation `/users/me`. That rules a generated document out,
+/// and is a weakness of any other one.
+pub(super) fn check_exemptions(
+    source: &mut Source<'_>,
+    operations: &[WrittenOperation<'_>],
+) -> Result<(), String> {
+    for (exemption, remedy) in [
+        (
+            "ignoreAuthentication",
+            "exempt both, or protect the rules with AuthenticationFilters instead",
+        ),
+        ("allow", "give that operation allow or block"),
+    ] {
+        let (exempt, mut others): (Vec<_>, Vec<_>) = operations.iter().partition(|one| one.has(exemption));
+        others.retain(|other| {
+            exemption != "allow"
+                || !["block", "internal", "ignoreAuthentication"]
+                    .iter()
+                    .any(|list| other.has(list))
+        });
+        for operation in exempt {
+            let mut rivals = others.iter().filter(|other| other.method == operation.method);
+            if let Some(other) = rivals.find(|other| paths::covers(&operation.path, &other.path)) {
+                source.place = name_operation(operation.method, &operation.path);
+                let fault = format!(
+                    "its {exemption} also admits {} ({remedy})",
+                    name_operation(other.method, &other.path)
+                );
+                if source.is_generated {
+                    return Err(format!("{}: {fault}", source.place));
+                }
+                source.note(&fault);
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Whether validation could reject any request for these parameters and this body.
@@ -164,6 +201,10 @@ fn has_checks(details: &JsonMap) -> bool {
 }
 
 impl<'a> WrittenOperation<'a> {
+    fn has(&self, middleware: &str) -> bool {
+        find_enabled(&self.settings, middleware).is_some()
+    }
+
     pub(super) fn mocks_from_examples(&self) -> bool {
         find_enabled(&self.settings, MOCK).is_some_and(|mock| find_enabled(mock, "fromOASExamples").is_some())
     }
@@ -175,7 +216,7 @@ impl<'a> WrittenOperation<'a> {
         let mut details = builder.source.describe(self.item, &["summary", "description"]);
         details.extend(builder.source.describe(self.value, &OPERATION_TEXTS));
         // Tyk chooses among mocks by the schemas of their paths.
-        let has_rival_mock = self.is_shield && find_enabled(&self.settings, MOCK).is_some();
+        let has_rival_mock = self.is_shield && self.has(MOCK);
         if is_described || has_rival_mock || self.validation != Validation::Off {
             details.extend(build_request(builder, self.item, self.value, self.validation));
         }

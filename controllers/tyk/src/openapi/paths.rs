@@ -42,6 +42,28 @@ pub(super) fn overlaps(template: &str, other: &str) -> bool {
     agrees && theirs.next().is_none()
 }
 
+/// Whether `template` takes every request of the other path.
+pub(super) fn covers(template: &str, other: &str) -> bool {
+    let mut theirs = other.split('/');
+    let mut own = template.split('/');
+    own.all(|own| {
+        theirs
+            .next()
+            .is_some_and(|their| own == their || (is_variable(own) && !their.is_empty()))
+    }) && theirs.next().is_none()
+}
+
+/// Keeps Tyk from reading a generated path such as `/Users({id})/$count` as a pattern. A path that is meant as one stays.
+pub(super) fn quote(path: &str) -> String {
+    if path.contains(['[', '|', '\\']) || path.contains(".+") || path.contains(".*") || path.ends_with('$') {
+        return path.to_owned();
+    }
+    let signs = ['$', '+', '(', ')'].into_iter();
+    signs.fold(path.replace("/**", "/*"), |path, sign| {
+        path.replace(sign, &format!("[{sign}]"))
+    })
+}
+
 /// Returns a path without the names of its parameters.
 pub(super) fn blank_variables(path: &str) -> String {
     let segments = path

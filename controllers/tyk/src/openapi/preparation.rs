@@ -7,15 +7,15 @@ use serde_json::{Value, json};
 
 use super::{
     contract::{Contract, Duty, Mount, PreparedOperation},
-    operations::{WrittenOperation, list_operations},
+    operations::{WrittenOperation, check_exemptions, list_operations},
     paths::list_server_paths,
     references::{MOST_WEIGHT, OBJECT, weigh},
     requests::Validation,
     responses::build_outgoing,
     schemas::SchemaBuilder,
     settings::{
-        JsonMap, LISTS, VALIDATION, edit_below, find_enabled, has_cache, is_among, list_children,
-        list_enabled, list_fields, read_text,
+        JsonMap, LISTS, VALIDATION, edit_below, find_enabled, find_global, has_cache, is_among,
+        list_children, list_enabled, list_fields, read_text,
     },
     source::{Detail, Source, insert_filled},
 };
@@ -29,6 +29,7 @@ use crate::objects::{
 const MOST_BYTES: usize = 256 << 10;
 /// The heaviest schema that another one may refer to, in each attempt.
 const REFERENCE_WEIGHTS: [usize; 4] = [2_000 * OBJECT, 200 * OBJECT, 20 * OBJECT, 0];
+const SCHEMES: &str = "securitySchemes";
 const REMEDY: &str = "split the document by route, or validate fewer operations";
 const WHOLE: Mount<'static> = Mount {
     path: "/",
@@ -46,6 +47,8 @@ pub struct Prepared {
     pub weaknesses: Vec<String>,
     /// The number of operations that `spec.openAPI` or the document asks Tyk to validate.
     pub validated: usize,
+    /// The path in front of whole paths, or an empty text.
+    pub base_path: String,
 }
 
 /// Prepares a document. `options` is the definition's `spec.openAPI`.
@@ -98,6 +101,7 @@ fn attempt(
     };
     let server = choose_server(&mut source, options);
     let operations = list_operations(&mut source, options, &server)?;
+    check_exemptions(&mut source, &operations)?;
     source.keeps_examples |= operations.iter().any(WrittenOperation::mocks_from_examples);
     let validated = operations
         .iter()
@@ -122,7 +126,7 @@ fn attempt(
     let contract = Contract {
         headers,
         has_whole_paths: options.is_some(),
-        server,
+        server: server.clone(),
         operations,
         schemas: builder
             .components
@@ -136,6 +140,7 @@ fn attempt(
         contract: (!contract.is_empty()).then_some(contract),
         weaknesses: builder.source.notes.into_iter().collect(),
         validated,
+        base_path: server,
     })
 }
 
@@ -199,8 +204,12 @@ fn build_root(builder: &mut SchemaBuilder<'_>) -> JsonMap {
         let schemes = builder
             .source
             .copy_resolved(root.pointer("/components/securitySchemes"));
-        let mut components = JsonMap::new();
-        insert_filled(&mut components, "securitySchemes", schemes);
+        let misspelt = list_fields(root.get("components"))
+            .filter(|(key, _)| *key != SCHEMES && is_among(key, &[SCHEMES]));
+        let mut components: JsonMap = misspelt
+            .map(|(key, value)| (key.clone(), value.clone()))
+            .collect();
+        insert_filled(&mut components, SCHEMES, schemes);
         insert_filled(&mut outline, "components", components);
     }
     outline
@@ -239,6 +248,10 @@ fn reads_all_operations(root: &Value) -> bool {
         .any(|word| extension.contains(word))
 }
 
+fn has_size_limit(settings: &Value) -> bool {
+    find_enabled(settings, "requestSizeLimit").is_some()
+}
+
 fn find_duty(operation: &WrittenOperation<'_>) -> Duty {
     let enabled: Vec<&str> = list_enabled(&operation.settings).collect();
     match enabled.len() {
@@ -262,6 +275,7 @@ fn add_operations<'a>(
         .iter()
         .map(|one| (one.method, one.path.clone()))
         .collect();
+    let global = find_global(builder.source.root);
     let mut prepared = Vec::new();
     for mut operation in operations {
         if builder.source.is_exhausted() {
@@ -269,6 +283,10 @@ fn add_operations<'a>(
         }
         let details = operation.build_details(builder);
         let duty = find_duty(&operation);
+        let has_unbounded_body = operation.validation != Validation::Off
+            && details.contains_key("requestBody")
+            && !has_size_limit(&operation.settings)
+            && !global.is_some_and(has_size_limit);
         let WrittenOperation {
             path,
             method,
@@ -281,8 +299,9 @@ fn add_operations<'a>(
         if !keeps_all && !is_shield && settings.is_null() {
             continue;
         }
-        let kept = list_fields(Some(value))
-            .filter(|(key, _)| (has_security && *key == "security") || (reads_all && key.starts_with("x-")));
+        let kept = list_fields(Some(value)).filter(|(key, _)| {
+            (has_security && is_among(key, &["security"])) || (reads_all && key.starts_with("x-"))
+        });
         let mut head: JsonMap = kept
             .map(|(key, value)| (key.clone(), builder.source.copy(value)))
             .collect();
@@ -302,6 +321,7 @@ fn add_operations<'a>(
             .map_or_else(|| format!("{path}/"), str::to_owned);
         prepared.push(PreparedOperation {
             has_both_spellings: spellings.contains(&(method, other)),
+            has_unbounded_body,
             details: Value::from(details).into(),
             path,
             method,

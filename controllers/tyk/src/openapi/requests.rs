@@ -137,6 +137,14 @@ fn build_parameter_check<'a>(
         return Some(JsonMap::from_iter([("content".to_owned(), content)]));
     }
     let built = builder.build(written.get("schema")?);
+    let mut check = JsonMap::new();
+    // Tyk takes a list of one empty text for a missing value.
+    if built.shape == Shape::List
+        && validation == Validation::Automatic
+        && read_text(written, "in") == "query"
+    {
+        check.insert("allowEmptyValue".to_owned(), true.into());
+    }
     let schema = match (built.shape, validation) {
         (Shape::Nested, Validation::Automatic) => return None,
         (Shape::List, Validation::Automatic) if read_text(written, "in") == "cookie" => return None,
@@ -151,7 +159,8 @@ fn build_parameter_check<'a>(
         }
         _ => built.fields,
     };
-    Some(JsonMap::from_iter([("schema".to_owned(), schema.into())]))
+    check.insert("schema".to_owned(), schema.into());
+    Some(check)
 }
 
 fn is_json(media_type: &str) -> bool {
@@ -242,7 +251,10 @@ fn build_form<'a>(builder: &mut SchemaBuilder<'a>, schema: &'a Value) -> Value {
     {
         builder.source.note("the alternatives of a form are not checked");
     }
-    let mut required: BTreeSet<&str> = parts.iter().flat_map(|part| list_required(part)).collect();
+    let mut required: BTreeSet<&str> = parts
+        .iter()
+        .flat_map(|part| list_required(builder.source.root, part))
+        .collect();
     let mut properties = JsonMap::new();
     for (name, written) in parts.iter().flat_map(|part| list_fields(part.get("properties"))) {
         let built = builder.build(written);

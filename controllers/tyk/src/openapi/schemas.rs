@@ -26,8 +26,10 @@ const SEVERAL_BRANCHES: &str = "oneOf also admits a value that fits several bran
 /// How Tyk reads a value of a schema from a URL, a header or a form.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Shape {
+    /// A number or a Boolean.
     Scalar,
-    /// A list of scalars.
+    Text,
+    /// A list of those.
     List,
     Nested,
     /// Tyk takes each value for an empty one.
@@ -224,13 +226,13 @@ impl<'a> SchemaBuilder<'a> {
             }
         }
         keywords::add_exclusive_bounds(schema, &mut built.fields);
-        if let Some(only) = schema.get("const") {
+        if let Some(only) = schema.get("const").filter(|only| keywords::is_comparable(only)) {
             built.set("enum", [self.source.copy(only)]);
         } else if keywords::admits_only_null(schema) {
             built.set("enum", [Value::Null]);
         }
         built.weight += list_items(built.fields.get("enum")).count();
-        let required = keywords::list_required(schema);
+        let required = keywords::list_required(self.source.root, schema);
         if !required.is_empty() {
             built.set("required", self.source.copy(&required.into()));
         }
@@ -289,8 +291,9 @@ impl<'a> SchemaBuilder<'a> {
             _ => (types == ["array"]).then(BuiltSchema::any),
         };
         let shapes = types.iter().map(|name| match (*name, &items) {
-            ("array", Some(items)) if items.shape == Shape::Scalar && types.len() == 1 => Shape::List,
+            ("array", Some(items)) if items.shape <= Shape::Text && types.len() == 1 => Shape::List,
             ("array" | "object", _) => Shape::Nested,
+            ("string", _) => Shape::Text,
             _ => Shape::Scalar,
         });
         built.shape = shapes.max().unwrap_or_default();
@@ -341,6 +344,8 @@ impl<'a> SchemaBuilder<'a> {
             is_weaker,
             ..BuiltSchema::default()
         };
+        // As among types, a string comes last.
+        branches.sort_by_key(|branch| branch.shape == Shape::Text);
         let branches: Vec<Value> = branches.into_iter().map(|branch| union.adopt(branch)).collect();
         // Tyk checks the branch that fits twice.
         union.weight = union.weight.saturating_mul(2);
@@ -377,6 +382,10 @@ impl<'a> SchemaBuilder<'a> {
 fn map_branches(discriminator: &Value, branches: &[Value]) -> Option<Value> {
     let mut mapping = BTreeMap::new();
     for (value, target) in list_fields(discriminator.get("mapping")) {
+        // Tyk rejects a discriminator that is no string, and the mapping does not tell.
+        if value.to_lowercase().parse::<Value>().is_ok() {
+            return None;
+        }
         let name = target.as_str()?.trim_start_matches(SCHEMAS);
         mapping.insert(
             value,

@@ -73,11 +73,12 @@ pub(super) fn choose_name(wanted: &str, is_taken: impl Fn(&str) -> bool) -> Stri
     names.find(|name| !is_taken(name)).unwrap_or_default()
 }
 
+pub(super) fn find_global(document: &Value) -> Option<&Value> {
+    document.get(EXTENSION)?.pointer("/middleware/global")
+}
+
 pub(crate) fn has_cache(document: &Value) -> bool {
-    let global = document
-        .get(EXTENSION)
-        .and_then(|own| own.pointer("/middleware/global"));
-    global.is_some_and(|global| find_enabled(global, "cache").is_some())
+    find_global(document).is_some_and(|global| find_enabled(global, "cache").is_some())
 }
 
 pub(super) fn list_children(value: &Value) -> impl Iterator<Item = &Value> {

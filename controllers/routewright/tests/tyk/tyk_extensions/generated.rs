@@ -99,6 +99,8 @@ fn expect_valid_requests(site: &Site) {
             r#"{"name":"a","extra":null,"parent":null,"place":[1.5],"kind":"pet"}"#,
         ),
         ("GET /pets?size=2&any=x&b=%20", JSON, ""),
+        ("GET /pets?part=5&tags=", JSON, ""),
+        ("POST /pets", JSON, r#"{"name":"a","chip":{"v":1},"pair":[1,2]}"#),
         ("GET /pets/mine", JSON, ""),
         ("GET /pets/mine/", JSON, ""),
         ("GET /photos/7.png", JSON, ""),
@@ -156,7 +158,7 @@ fn checks_apply_below_each_rule_and_with_a_trailing_slash() {
     on_each_gateway("all", |site| {
         site.cluster.set(attach(
             "red/zoo",
-            &extend("{operations: {remove: {block: {enabled: true}}}}"),
+            &extend("{operations: {remove: {block: {enabled: true}}, count: {block: {enabled: true}}}}"),
             "{}",
         ));
         for paths in [
@@ -172,6 +174,7 @@ fn checks_apply_below_each_rule_and_with_a_trailing_slash() {
                     ("DELETE zoo.test/api/v3/pets/7/", "403"),
                     ("DELETE zoo.test/api/v3/pets/mine", "403"),
                     ("DELETE zoo.test/api/v3/pets", "a"),
+                    ("GET zoo.test/api/v3/photos(1)/$count", "403"),
                     ("GET zoo.test/api/v3/pets/x", "422"),
                     ("GET zoo.test/api/v3/pets/x/", "422"),
                     ("GET zoo.test/api/v3/pets/7/", "a"),
@@ -204,7 +207,8 @@ fn a_rule_that_replaces_its_prefix_is_validated_by_the_paths_of_the_backend_or_t
 #[test]
 fn a_shortened_allow_list_admits_no_further_path() {
     on_each_gateway("all", |site| {
-        let document = extend("{operations: {show: {allow: {enabled: true}}}}");
+        let document =
+            extend("{operations: {show: {allow: {enabled: true}}, mine: {block: {enabled: true}}}}");
         site.cluster.set(attach("red/zoo", &document, "{basePath: /}"));
         site.apply([zoo_at(&["/pets", "/admin"])]);
         site.expect(
@@ -212,6 +216,7 @@ fn a_shortened_allow_list_admits_no_further_path() {
             &[
                 ("GET zoo.test/pets/7", "a"),
                 ("GET zoo.test/pets", "403"),
+                ("GET zoo.test/pets/mine", "403"),
                 ("GET zoo.test/admin/7", "403"),
             ],
         );
@@ -268,7 +273,10 @@ fn a_cached_answer_reaches_no_other_client_or_host() {
             1,
             spec(&["zoo.test", "*.wild.test"], &[("a", "{}")]),
         )]);
-        assert_eq!(site.cluster.limits("red/zoo"), ["CacheOff", "SharedCache"]);
+        assert_eq!(
+            site.cluster.limits("red/zoo"),
+            ["CacheOff", "SharedCache", "ValidatedBodies"]
+        );
         site.ask("GET a.wild.test/me", &[]);
         for name in ["authorization", "cookie", "x-zoo"] {
             super::operated::await_text("Some", || {
@@ -305,7 +313,7 @@ fn a_definition_says_where_validation_is_weaker() {
     let verdict = read_verdict(&cluster);
     for part in [
         "Attached: ",
-        "Tyk validates 8 operations",
+        "Tyk validates 8 operations below /api/v3/",
         "schema Pet: a nested Pet is not checked",
         "schema Pet: prefixItems is not checked",
         "schema Pet: a pattern is not checked",
@@ -325,6 +333,16 @@ fn a_mistake_in_a_generated_definition_is_named() {
         (ZOO, "{validate: true}", "spec.openAPI.validate"),
         (ZOO, "{basePath: api}", "spec.openAPI.basePath: must begin with /"),
         (ZOO, "{validateRequests: sure}", "spec.openAPI.validateRequests"),
+        (
+            &extend("{operations: {show: {ignoreAuthentication: {enabled: true}}}}"),
+            "{}",
+            "also admits GET /api/v3/pets/mine",
+        ),
+        (
+            &extend("{operations: {show: {allow: {enabled: true}}}}"),
+            "{}",
+            "also admits GET /api/v3/pets/mine",
+        ),
         (&misspelt, "{}", "check that spelling"),
         ("{\"swagger\": \"2.0\"}", "{}", "is Swagger 2"),
         ("{\"detail\": \"Not Found\"}", "{}", "is no OpenAPI document"),
@@ -446,4 +464,35 @@ fn a_route_reports_that_its_definition_removes_the_authentication_of_its_gateway
     cluster.set([zoo_at(&["/api"])]);
     cluster.delete(Kind::TykOasApiDefinition, "red/zoo");
     assert!(cluster.conditions("red/zoo").contains("Authentication=Enforced"));
+}
+
+#[test]
+fn a_route_warns_of_a_second_rule_that_leads_past_the_path_of_the_server() {
+    let mut route = zoo_at(&["/api/v3", "/old"]);
+    for rule in route["spec"]["rules"].as_array_mut().unwrap() {
+        rule["filters"] = yaml(
+            "[{type: URLRewrite, urlRewrite: {path: {type: ReplacePrefixMatch, replacePrefixMatch: /}}}]",
+        );
+    }
+    let mut cluster = Cluster::new("all");
+    cluster.set(attach("red/zoo", ZOO, "{}").into_iter().chain([route]));
+    assert!(list_warnings(&cluster).contains("is unchecked through the rule for /old"));
+    cluster.set(attach("red/zoo", ZOO, "{basePath: /}"));
+    assert_eq!(list_warnings(&cluster), "");
+}
+
+#[test]
+#[ignore = "needs a Tyk Gateway"]
+fn a_size_limit_comes_before_validation() {
+    on_a_real_gateway("all", |site| {
+        let document = extend("{global: {requestSizeLimit: {enabled: true, value: 100}}}");
+        site.apply(
+            attach("red/zoo", &document, "{}")
+                .into_iter()
+                .chain([zoo_at(&["/api"])]),
+        );
+        assert_eq!(site.cluster.limits("red/zoo"), [""; 0]);
+        assert_eq!(send(site, "POST /pets", JSON, "{}").status, 422);
+        assert_eq!(send(site, "POST /pets", JSON, &"1".repeat(101)).status, 400);
+    });
 }

@@ -10,6 +10,8 @@ paths:
         - {name: limit, in: query, schema: {anyOf: [{type: integer, exclusiveMinimum: 0}, {type: 'null'}], default: 10}}
         - {name: size, in: query, schema: {type: integer, format: int32, enum: [1, 2]}}
         - {name: page, in: query, required: true, schema: {$ref: '#/components/schemas/Page«Pet»'}}
+        - {name: part, in: query, schema: {anyOf: [{type: string, const: all}, {type: integer}]}}
+        - {name: tags, in: query, schema: {type: array, items: {type: string}}}
         - {name: any, in: query, schema: {}}
     post:
       operationId: add
@@ -26,6 +28,8 @@ paths:
       requestBody: {$ref: '#/components/requestBodies/Pet'}
   /photos/{name}.png:
     get: {parameters: [{name: name, in: path, required: true, schema: {type: integer}}]}
+  /photos({n})/$count:
+    get: {operationId: count}
   /photos/:
     post:
       parameters: [{name: album, in: query, schema: {type: integer}}]
@@ -52,10 +56,13 @@ components:
   requestBodies:
     Pet: {required: true, content: {application/json: {schema: {$ref: '#/components/schemas/Pet'}}}}
   schemas:
+    Size: {type: string, default: small}
+    Old: {properties: {v: {const: 1}}}
+    New: {properties: {v: {const: 2}}}
     Page«Pet»: {type: object, properties: {number: {type: integer}}}
     Pet:
       type: object
-      required: [name]
+      required: [name, size]
       properties:
         name: {type: string, pattern: '^[\w-.\u00e4]+$'}
         active: {type: boolean, default: true}
@@ -65,6 +72,11 @@ components:
         pin: {type: string, pattern: '^(?!0000)\d+$'}
         kind: {const: pet}
         extra: {}
+        size: {$ref: '#/components/schemas/Size'}
+        pair: {enum: [[1, 2]]}
+        chip:
+          oneOf: [{$ref: '#/components/schemas/Old'}, {$ref: '#/components/schemas/New'}]
+          discriminator: {propertyName: v, mapping: {'1': Old, '2': New}}
         place: {type: array, prefixItems: [{type: number}], items: false}
         parent: {oneOf: [{$ref: '#/components/schemas/Pet'}, {type: integer}, {type: 'null'}]}
         young: {type: array, items: {$ref: '#/components/schemas/Pet'}}

@@ -20,7 +20,7 @@ use crate::{
         },
     },
     objects::{
-        Key, Kind, TykOasApiDefinition,
+        Key, Kind, Quoted, TykOasApiDefinition,
         document::{Document, EXTENSION},
     },
     openapi::{Detail, Prepared, has_cache, prepare},
@@ -163,9 +163,15 @@ fn read_value(document: &Document, definition: &TykOasApiDefinition) -> Result<V
     if let Some(root) = value.as_object_mut()
         && !document.mentions(EXTENSION)
     {
-        if !is_generated || root.keys().any(|key| key.to_lowercase().contains("tyk")) {
+        if let Some(key) = root.keys().find(|key| key.to_lowercase().contains("tyk")) {
             return Err(format!(
-                "has no {EXTENSION} object; check that spelling, or set spec.openAPI for a generated document"
+                "has no {EXTENSION} object, but the key {}; check that spelling",
+                Quoted(key)
+            ));
+        }
+        if !is_generated {
+            return Err(format!(
+                "has no {EXTENSION} object; add one, or set spec.openAPI for a generated document"
             ));
         }
         root.insert(EXTENSION.to_owned(), json!({}));
@@ -186,8 +192,9 @@ fn wrap(definition: &Key, prepared: Prepared, written: &Value) -> BaseDocument {
 fn describe_validation(prepared: &Prepared, is_generated: bool) -> Vec<String> {
     let count = is_generated.then(|| {
         format!(
-            "Tyk validates {}",
-            messages::count(prepared.validated, "operation")
+            "Tyk validates {} below {}/",
+            messages::count(prepared.validated, "operation"),
+            messages::cut(prepared.base_path.clone(), 200)
         )
     });
     let weaknesses = (!prepared.weaknesses.is_empty()).then(|| {

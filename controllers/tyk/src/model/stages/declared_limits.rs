@@ -56,8 +56,11 @@ enum Limit {
     CredentialInCookie,
     CacheOff,
     SharedCache,
+    ValidatedBodies,
 }
 
+const VALIDATED_BODIES: &str = "Tyk needs up to 40 times the size of a body to validate it, so a large one can end a Pod (give \
+    the document a requestSizeLimit, or the Gateway a small maxRequestBytes)";
 const CACHE_OFF: &str = "the definition's cache is off for a wildcard and without a hostname, because Tyk would give one host's \
     answer to another (name each host in the route)";
 const SHARED_CACHE: &str = "clients with one address and the same credentials, or none, share cached answers with their \
@@ -142,6 +145,7 @@ impl Limit {
             Self::ClientCertificates => {
                 "Tyk asks no client for the definition's clientCertificates (disable all extensions)"
             }
+            Self::ValidatedBodies => VALIDATED_BODIES,
             Self::CacheOff => CACHE_OFF,
             Self::SharedCache => SHARED_CACHE,
             Self::ClientAddress => CHOSEN_ADDRESS,
@@ -437,6 +441,12 @@ fn judge_definition<'a>(plans: &[&'a ApiPlan], is_selected: bool) -> Vec<(Limit,
             (
                 Limit::ClientCertificates,
                 is_ranked && needs.has_client_certificates,
+            ),
+            (
+                Limit::ValidatedBodies,
+                base.contract
+                    .as_ref()
+                    .is_some_and(|own| own.parses_unbounded_bodies(plan.mount())),
             ),
             (Limit::CacheOff, needs.caches && !plan.caches()),
             (Limit::SharedCache, plan.caches() && admits_strangers(plan)),

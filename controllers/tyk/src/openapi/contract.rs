@@ -119,6 +119,13 @@ impl Contract {
         shorten(&operation.path, self.find_prefix(mount))
     }
 
+    pub(crate) fn count_operations(&self, mount: Mount<'_>) -> usize {
+        self.operations
+            .iter()
+            .filter_map(|one| self.locate(one, mount))
+            .count()
+    }
+
     pub(crate) fn parses_unbounded_bodies(&self, mount: Mount<'_>) -> bool {
         self.operations
             .iter()

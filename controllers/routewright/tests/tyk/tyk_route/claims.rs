@@ -363,8 +363,8 @@ async fn what_changed_while_nobody_ran_is_written_first_and_is_nobodys_fault() {
     bench.tyk.reads();
     bench.restart().await;
     assert_eq!(bench.settle().await, NOTHING);
-    // The probes of sync and of the condition Connected, and the check of the one API.
-    assert_eq!((bench.tyk.writes(), bench.tyk.reads()), (vec![], 3));
+    // The probes of sync and of the condition Connected, the list for hazards, and the check of the one API.
+    assert_eq!((bench.tyk.writes(), bench.tyk.reads()), (vec![], 4));
 }
 
 #[tokio::test(start_paused = true)]

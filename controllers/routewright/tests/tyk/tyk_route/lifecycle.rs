@@ -72,8 +72,8 @@ async fn a_restart_with_nothing_changed_writes_nothing_and_reads_each_api_once()
         bench.restart().await;
         assert_eq!(bench.settle().await, NOTHING);
         tokio::time::sleep(std::time::Duration::from_secs(60)).await;
-        // Two reads are the probes of sync and of the condition Connected.
-        assert_eq!((bench.tyk.writes(), bench.tyk.reads()), (vec![], 2 + 3));
+        // Two reads are the probes of sync and of the condition Connected, and one is the list for hazards.
+        assert_eq!((bench.tyk.writes(), bench.tyk.reads()), (vec![], 3 + 3));
     }
     assert_eq!(bench.events(), NOTHING);
 }

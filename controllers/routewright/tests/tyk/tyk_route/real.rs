@@ -303,7 +303,7 @@ async fn a_route_lives_in_both_kinds_of_tyk() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_route_stays_accepted_when_tyk_drops_fields_of_its_definition() {
-    let document = json!({"openapi": "3.0.3", "info": {"title": "base", "version": "1", "description": "attached"}, "paths": {},
+    let document = json!({"openapi": "3.0.3", "info": {"title": "base", "version": "attached"}, "paths": {},
         "x-tyk-api-gateway": {"unheardOf": 1, "server": {"detailedTracing": {"enabled": false}},
             "upstream": {"unheardOf": {"enabled": true}, "rateLimit": {"enabled": true, "rate": 9, "per": "60s"}}}});
     let metadata = json!({"namespace": "shop", "name": "base"});
@@ -317,7 +317,7 @@ async fn a_route_stays_accepted_when_tyk_drops_fields_of_its_definition() {
             "spec": {"tykOAS": {"configmapRef": {"name": "base", "keyName": "oas.json"}},
                      "targetRefs": [{"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "name": "r"}]}}),
         );
-        let is_attached = |real: &Real| real.tyk.loaded()[&id("/a")]["info"]["description"] == "attached";
+        let is_attached = |real: &Real| real.tyk.loaded()[&id("/a")]["info"]["version"] == "attached";
         real.until("the definition", is_attached).await;
         real.quiet().await;
         assert!(

@@ -69,8 +69,8 @@ async fn a_restart_writes_nothing_and_an_hour_asks_the_cluster_for_nothing() {
                 .count(),
             0
         );
-        // The probes of sync and of the condition Connected, and one read of each API.
-        assert_eq!((bench.tyk.writes(), bench.tyk.reads()), (vec![], 2 + 40));
+        // The probes of sync and of the condition Connected, the list for hazards, and one read of each API.
+        assert_eq!((bench.tyk.writes(), bench.tyk.reads()), (vec![], 3 + 40));
     }
     let calls = bench.pass(Duration::from_secs(3_600)).await;
     let asked: Vec<&Call> = calls.iter().filter(|call| call.user == OPERATOR).collect();

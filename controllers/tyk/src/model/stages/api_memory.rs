@@ -23,6 +23,8 @@ const BRANCH_KIB: u32 = 50;
 const ENGINE_KIB: u32 = 3 << 10;
 /// Tyk holds a definition's text as several trees.
 const DOCUMENT_FACTOR: usize = 27;
+/// The patterns of an operation of a definition, and its second spelling.
+const ATTACHED_OPERATION_KIB: usize = 30;
 
 pub(super) fn estimate_kib(plan: &ApiPlan) -> u32 {
     let ranked = plan.ranked.as_deref();
@@ -55,14 +57,21 @@ pub(super) fn estimate_kib(plan: &ApiPlan) -> u32 {
     };
     let is_public = ranked.is_some_and(|ranked| matches!(ranked.entrance, Entrance::Public(_)));
     let base = if is_public { PLAIN_KIB } else { INNER_KIB };
-    let document = plan
-        .base
-        .as_ref()
-        .map_or(0, |base| base.measure(plan.mount()) * DOCUMENT_FACTOR)
-        >> 10;
+    let document = estimate_document_kib(plan);
     let [operations, branches, document] =
         [operations, branches, document].map(|count| u32::try_from(count).unwrap_or_default());
     base + operations * OPERATION_KIB + branches * BRANCH_KIB + document + u32::from(has_script) * ENGINE_KIB
+}
+
+fn estimate_document_kib(plan: &ApiPlan) -> usize {
+    let Some(base) = &plan.base else {
+        return 0;
+    };
+    let operations = base
+        .contract
+        .as_ref()
+        .map_or(0, |contract| contract.count_operations(plan.mount()));
+    ((base.measure(plan.mount()) * DOCUMENT_FACTOR) >> 10) + operations * ATTACHED_OPERATION_KIB
 }
 
 /// Whether the operations of a leaf have middleware.

@@ -48,10 +48,7 @@ pub fn crd<K: CustomResourceExt>() -> Result<CustomResourceDefinition, GenerateE
     if let Some(status) = value.pointer_mut("/spec/versions/0/schema/openAPIV3Schema/properties/status") {
         add_observed_generation(status);
     }
-    // Only the controllers for Garage name an unknown field at every depth.
-    if K::api_resource().group == crate::GROUP
-        && let Some(spec) = value.pointer_mut("/spec/versions/0/schema/openAPIV3Schema/properties/spec")
-    {
+    if let Some(spec) = value.pointer_mut("/spec/versions/0/schema/openAPIV3Schema/properties/spec") {
         keep_unknown_fields(spec);
     }
     serde_json::from_value(value).map_err(fail)
@@ -294,13 +291,13 @@ mod tests {
     }
 
     #[test]
-    fn no_part_of_a_spec_for_garage_drops_an_unknown_field() {
+    fn no_part_of_a_spec_drops_an_unknown_field() {
         let open = |value: &Value| value.get("x-kubernetes-preserve-unknown-fields") == Some(&json!(true));
         let bucket = schema("GarageBucket");
         let spec = &bucket["properties"]["spec"];
         let status = &bucket["properties"]["status"];
         assert!(open(spec) && open(status));
-        for kind in KINDS.into_iter().filter(|kind| kind.starts_with("Garage")) {
+        for kind in KINDS {
             walk(&schema(kind)["properties"]["spec"], kind, &mut |path, value| {
                 assert!(value.get("properties").is_none() || open(value), "{path}");
             });

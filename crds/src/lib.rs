@@ -38,6 +38,8 @@ pub mod site;
 pub mod site_filter;
 pub mod tyk;
 pub mod tyk_access;
+#[doc(hidden)]
+pub mod unknown_fields;
 
 pub use authentication::{AuthenticationFilter, ROUTEWRIGHT_GROUP};
 pub use bucket::{

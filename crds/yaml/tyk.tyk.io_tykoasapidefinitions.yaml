@@ -89,6 +89,7 @@ spec:
                 required:
                 - name
                 type: object
+                x-kubernetes-preserve-unknown-fields: true
               customDomain:
                 description: "Domain of the API. Not together with targetRefs: the route gives it."
                 type: object
@@ -138,6 +139,7 @@ spec:
                   - kind
                   - name
                   type: object
+                  x-kubernetes-preserve-unknown-fields: true
                 maxItems: 16
                 type: array
               tykOAS:
@@ -166,6 +168,7 @@ spec:
                     required:
                     - name
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               upstreamRequestSigning:

@@ -27,11 +27,11 @@ use crate::{
         guards::Guards,
         triggers::{watch_facts, watch_retained, watch_scheme},
     },
-    grant_warnings::warn_of_flawed_grants,
     key::{
         self, Clock, KeyController, KeyEffects,
         metrics::{KeyMeter, count_keys},
     },
+    spec_warnings::warn_of_flaws,
     status_edits::{has_lost_ready, is_edited_in_pause},
 };
 
@@ -81,10 +81,8 @@ pub fn connect_by_http(
 /// Registers all controllers. Without its flag, the controller of keys is absent and needs no right.
 pub fn register(mut operator: Operator, options: &Options) -> Operator {
     let caches = Caches::new(&operator.context(), &options.cluster_domain).guarded(options.guards.clone());
-    let warnings = warn_of_flawed_grants(&operator.context(), caches.grants.clone());
-    operator = operator
+    operator = register_warnings(operator, &caches, options)
         .presence(Origin::Crd, &[BUCKETS, CLUSTERS, GRANTS])
-        .task(warnings)
         .task(follow_namespaces(caches.clone()));
     operator = exposure::controllers::register(operator, &caches, options.ingress, options.gateway_api);
     operator = register_gauges(operator, &caches, options);
@@ -93,6 +91,15 @@ pub fn register(mut operator: Operator, options: &Options) -> Operator {
         operator = register_keys(operator.presence(Origin::Crd, &[KEYS]), &caches, options);
     }
     register_clusters(operator, &caches, options)
+}
+
+/// The controller of buckets names their unknown fields itself.
+fn register_warnings(mut operator: Operator, caches: &Caches, options: &Options) -> Operator {
+    let context = operator.context();
+    if !options.buckets {
+        operator = operator.task(warn_of_flaws(&context, caches.buckets.clone()));
+    }
+    operator.task(warn_of_flaws(&context, caches.grants.clone()))
 }
 
 /// Counts buckets and clusters only where Routewright writes their condition `Ready`.

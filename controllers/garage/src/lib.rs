@@ -14,10 +14,10 @@ pub mod connect_only;
 pub mod controllers;
 pub mod exposure;
 pub mod facts;
-mod grant_warnings;
 pub mod key;
 mod last_access;
 mod pause;
+mod spec_warnings;
 mod status_edits;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;

@@ -63,6 +63,7 @@ spec:
                     required:
                     - name
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   tags:
                     description: "Segment tags: only gateways with one of them load the APIs. Left out in the context of a Gateway: those of its class."
                     items:
@@ -127,6 +128,7 @@ spec:
                             - key
                             - operator
                             type: object
+                            x-kubernetes-preserve-unknown-fields: true
                           type: array
                         matchLabels:
                           additionalProperties:
@@ -138,6 +140,7 @@ spec:
                             requirements are ANDed.
                           type: object
                       type: object
+                      x-kubernetes-preserve-unknown-fields: true
                     ports:
                       description: >-
                         The listener ports that the Gateways may use, each with a port that Tyk opens.
@@ -168,6 +171,7 @@ spec:
                         - protocol
                         - targetPort
                         type: object
+                        x-kubernetes-preserve-unknown-fields: true
                       maxItems: 64
                       minItems: 1
                       type: array
@@ -203,6 +207,7 @@ spec:
                             - key
                             - operator
                             type: object
+                            x-kubernetes-preserve-unknown-fields: true
                           type: array
                         matchLabels:
                           additionalProperties:
@@ -214,6 +219,7 @@ spec:
                             requirements are ANDed.
                           type: object
                       type: object
+                      x-kubernetes-preserve-unknown-fields: true
                     serviceRef:
                       description: >-
                         The Service that leads to this data plane; its address becomes the Gateway's.
@@ -231,7 +237,9 @@ spec:
                       required:
                       - name
                       type: object
+                      x-kubernetes-preserve-unknown-fields: true
                   type: object
+                  x-kubernetes-preserve-unknown-fields: true
                 maxItems: 256
                 type: array
               env:
@@ -294,6 +302,7 @@ spec:
                     required:
                     - name
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   embedCertificates:
                     description: >-
                       An open-source gateway of version 5.14 or newer gets the listeners'
@@ -349,6 +358,7 @@ spec:
                     description: The gateways set `http_server_options.enable_websockets`.
                     type: boolean
                 type: object
+                x-kubernetes-preserve-unknown-fields: true
               keepAccepted:
                 description: >-
                   A route or Gateway whose generation Tyk serves stays Accepted during a fault,
@@ -429,6 +439,7 @@ spec:
                         maxLength: 512
                         type: string
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   replicas:
                     description: Pods of each Gateway. When 0 or left out, an autoscaler may set the number.
                     format: int32
@@ -495,6 +506,7 @@ spec:
                           - nodePort
                           - port
                           type: object
+                          x-kubernetes-preserve-unknown-fields: true
                         maxItems: 64
                         type: array
                       type:
@@ -505,6 +517,7 @@ spec:
                         - ClusterIP
                         type: string
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
                   serviceType:
                     description: Default of `service.type`; `LoadBalancer` when left out.
                     enum:
@@ -531,6 +544,7 @@ spec:
                             maxLength: 512
                             type: string
                         type: object
+                        x-kubernetes-preserve-unknown-fields: true
                       endpoint:
                         description: >-
                           Base URL of an OTLP/HTTP receiver, such as `http://collector.monitoring:4318`.
@@ -544,7 +558,9 @@ spec:
                         minimum: 0
                         type: integer
                     type: object
+                    x-kubernetes-preserve-unknown-fields: true
                 type: object
+                x-kubernetes-preserve-unknown-fields: true
               secretRef:
                 description: "Secret with the connection: keys `TYK_MODE`, `TYK_URL`, `TYK_AUTH`, `TYK_ORG`, `TYK_TLS_INSECURE_SKIP_VERIFY`, `TYK_USER_OWNERS` and `TYK_USER_GROUP_OWNERS` (the last two separated by commas). Its values beat those of env. Counts only in the context of a GatewayClass."
                 properties:
@@ -560,6 +576,7 @@ spec:
                 required:
                 - name
                 type: object
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:

@@ -55,6 +55,7 @@ spec:
                 - keyName
                 - name
                 type: object
+                x-kubernetes-preserve-unknown-fields: true
               expires:
                 description: The end of the key, in seconds since 1970. It never ends when left out or 0.
                 format: int64
@@ -78,6 +79,7 @@ spec:
                   required:
                   - name
                   type: object
+                  x-kubernetes-preserve-unknown-fields: true
                 type: array
               type:
                 description: "`token`, if set."
@@ -99,6 +101,7 @@ spec:
                 required:
                 - name
                 type: object
+                x-kubernetes-preserve-unknown-fields: true
             type: object
             x-kubernetes-preserve-unknown-fields: true
           status:

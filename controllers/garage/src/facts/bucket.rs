@@ -21,8 +21,8 @@ use serde::{Deserialize, Deserializer, de::DeserializeOwned};
 use serde_json::Value;
 
 use super::{
-    slips::{describe_protection_slips, describe_retention_slips},
-    unknown_fields::{KnownFields, describe_problems, has_foreign_finalizer},
+    foreign::has_foreign_finalizer,
+    slips::{describe_ignored, describe_protection_slips, describe_retention_slips},
 };
 
 /// The condition that exposure writes.
@@ -161,18 +161,6 @@ pub(super) fn decode_part<T: DeserializeOwned + Default>(object: &Value, pointer
             let path = format!("{}.{error}", pointer.replace('/', "."));
             path.trim_start_matches('.').to_owned()
         })
-}
-
-fn describe_ignored(spec: &Value) -> Option<String> {
-    // An unknown field in a rule is refused as InvalidRules.
-    static KNOWN: LazyLock<KnownFields> = LazyLock::new(|| {
-        KnownFields::of::<GarageBucket>()
-            .declare(&["lifecycle"], &[])
-            .declare(&["cors"], &[])
-            .declare(&["website", "routingRules"], &[])
-            .declare(&["keyPermissions", "keyRef"], &["name", "namespace"])
-    });
-    describe_problems(&KNOWN.find_unknown(spec), Vec::new())
 }
 
 impl<'de> Deserialize<'de> for Bucket {

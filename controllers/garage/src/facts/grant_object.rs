@@ -4,11 +4,12 @@
 use std::{collections::BTreeMap, fmt, sync::LazyLock};
 
 use kube::{Resource, core::ObjectMeta};
-use routewright_crds::{GarageReferenceGrant, GrantFrom};
+use routewright_crds::{
+    GarageReferenceGrant, GrantFrom,
+    unknown_fields::{KnownFields, describe_problems},
+};
 use serde::Deserialize;
 use serde_json::Value;
-
-use super::unknown_fields::{KnownFields, describe_problems};
 
 static KNOWN: LazyLock<KnownFields> = LazyLock::new(KnownFields::of::<GarageReferenceGrant>);
 
@@ -82,6 +83,7 @@ impl GrantSpec {
             }
         }
         self.ignored = describe_problems(&harmless, Vec::new());
+        KNOWN.suggest_places(&mut limiting);
         let whole = describe_problems(&limiting, Vec::new()).map(|flaw| (GrantPart::Whole, flaw));
         let sources = (0..self.from.len()).filter_map(|index| {
             let unknown = KNOWN.find_unknown_in_entry("from", index, written);

@@ -1,9 +1,10 @@
 //! Finds the parts of a grant that permit less or more than they seem to, for events, `check` and `translate`. Pure.
 
+use routewright_crds::unknown_fields::UNKNOWN_FIELD;
+
 use super::{
     Grant,
     grant_object::{GrantPart, GrantSpec},
-    remainder::UNKNOWN_FIELD,
 };
 
 const COVERS_ALL: &str = "GrantCoversAll";

@@ -7,6 +7,7 @@ pub(crate) mod bucket;
 pub(crate) mod caches;
 pub(crate) mod cluster;
 pub(crate) mod dns_name;
+mod foreign;
 pub(crate) mod foreign_key;
 pub(crate) mod gauge;
 pub(crate) mod grant;
@@ -25,7 +26,6 @@ pub(crate) mod retained;
 pub(crate) mod service;
 mod slips;
 pub(crate) mod triggers;
-mod unknown_fields;
 
 pub use bucket::Bucket;
 pub use grant_object::Grant;

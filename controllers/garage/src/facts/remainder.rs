@@ -8,23 +8,24 @@ use kube::{
     core::{NamespaceResourceScope, ObjectMeta},
 };
 use reconcile_kit::{
-    Context, Controller, Report,
+    Context, Controller, Note, Report,
     cache::{Cached, Change, Found, Handle, Selector},
     operator::ControllerBuilder,
 };
-use routewright_crds::{GarageCluster, GarageKey};
+use routewright_crds::{
+    GarageCluster, GarageKey,
+    unknown_fields::{KnownFields, UNKNOWN_FIELD, describe_problems},
+};
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
 use super::{
+    foreign::has_foreign_finalizer,
     key::CachedKey,
     reference::{name_of, namespace_of},
     retained::RetainedSites,
-    unknown_fields::{KnownFields, describe_problems, has_foreign_finalizer},
 };
 
-/// The reason of the Warning event.
-pub(crate) const UNKNOWN_FIELD: &str = "UnknownField";
 /// Selects every object, since no name is `-`. It tells the second watch from the first in metrics and logs.
 pub(super) const EVERY_NAME: &str = "metadata.name!=-";
 
@@ -227,9 +228,18 @@ pub(crate) fn note_ignored(mut report: Report, ignored: Option<&str>) -> Report 
     let Some(ignored) = ignored else {
         return report;
     };
-    let message = format!("Routewright ignores a part of the spec: {ignored}");
+    let note = warn_of_ignored(ignored);
     for condition in &mut report.conditions {
-        condition.message = format!("{}. {message}", condition.message);
+        condition.message = format!("{}. {}", condition.message, note.message);
     }
-    report.note(true, UNKNOWN_FIELD, message)
+    report.notes.push(note);
+    report
+}
+
+pub(crate) fn warn_of_ignored(ignored: &str) -> Note {
+    Note {
+        warning: true,
+        reason: UNKNOWN_FIELD.into(),
+        message: format!("Routewright ignores a part of the spec: {ignored}"),
+    }
 }

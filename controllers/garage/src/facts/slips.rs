@@ -1,11 +1,12 @@
-//! Finds the unknown fields of a GarageBucket that may be meant to protect its website or its objects. Pure.
+//! Finds the unknown fields of a GarageBucket, and those that may be meant to protect its website or its objects. Pure.
 
 use std::sync::LazyLock;
 
-use routewright_crds::GarageBucket;
+use routewright_crds::{
+    GarageBucket,
+    unknown_fields::{KnownFields, WrittenField, describe_problems},
+};
 use serde_json::Value;
-
-use super::unknown_fields::{KnownFields, WrittenField, describe_problems, is_similar};
 
 const PROTECTION: [&str; 4] = ["private", "backendRef", "filters", "extensionRef"];
 /// Parts of the names that a user may guess for a limit on the visitors.
@@ -18,11 +19,16 @@ static KNOWN: LazyLock<KnownFields> = LazyLock::new(|| {
     KnownFields::of::<GarageBucket>().declare(&["keyPermissions", "keyRef"], &["name", "namespace"])
 });
 
+/// Describes every unknown field.
+pub(super) fn describe_ignored(spec: &Value) -> Option<String> {
+    describe_problems(&KNOWN.find_unknown(spec), Vec::new())
+}
+
 /// Describes the unknown fields that forbid publishing the website. The CRD of a foreign object may have more fields.
 pub(super) fn describe_protection_slips(spec: &Value, is_foreign: bool) -> Option<String> {
     spec.get("websiteExposure")?;
     let slips = KNOWN.find_unknown_where(spec, &|field| {
-        (!is_foreign && is_slip_in_exposure(field)) || resembles_any(field, &PROTECTION)
+        (!is_foreign && is_slip_in_exposure(field)) || field.resembles_any(&PROTECTION)
     });
     describe_problems(&slips, Vec::new())
 }
@@ -31,7 +37,7 @@ pub(super) fn describe_protection_slips(spec: &Value, is_foreign: bool) -> Optio
 pub(super) fn describe_retention_slips(spec: &Value) -> Option<String> {
     spec.get("emptyOnDelete")?;
     let slips = KNOWN.find_unknown_where(spec, &|field| {
-        resembles_any(field, &RETENTION)
+        field.resembles_any(&RETENTION)
             || field
                 .value
                 .as_str()
@@ -49,20 +55,4 @@ fn is_slip_in_exposure(field: WrittenField<'_>) -> bool {
             || KNOWN
                 .find_below("websiteExposure")
                 .is_some_and(|known| known.resembles(&name)))
-}
-
-fn resembles_any(field: WrittenField<'_>, names: &[&str]) -> bool {
-    names
-        .iter()
-        .any(|name| is_similar(field.name, name) || has_field(field.value, name))
-}
-
-fn has_field(value: &Value, name: &str) -> bool {
-    match value {
-        Value::Object(fields) => {
-            fields.contains_key(name) || fields.values().any(|below| has_field(below, name))
-        }
-        Value::Array(items) => items.iter().any(|item| has_field(item, name)),
-        _ => false,
-    }
 }

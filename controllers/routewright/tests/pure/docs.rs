@@ -275,7 +275,8 @@ fn every_reason_of_classes_gateways_and_routes_has_its_series() {
 }
 
 /// Events of the controllers, and of the framework below them.
-const TYK_EVENTS: [&str; 12] = [
+const TYK_EVENTS: [&str; 13] = [
+    "UnknownField",
     "AcceptedRemoved",
     "ConnectedRemoved",
     "ReportOutsideContract",

@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use super::{
     key_sets::KeySetChecker,
-    report::{report_without_status, to_note},
+    report::{note_unknown, report_without_status, to_note},
 };
 use crate::{
     access::key_sets::{KEYS_AVAILABLE, KeySource, report_checks},
@@ -64,6 +64,7 @@ impl Controller for FilterController {
                     .condition(judge_filter(filter))
                     .with_reconciling();
                 report.notes.extend(warn_of_filter(filter).as_ref().map(to_note));
+                let report = note_unknown(report, watched.unknown_fields(), true);
                 let keys = done.condition.iter().cloned();
                 keys.fold(report, Report::condition).observing(watched.meta())
             }

@@ -17,7 +17,7 @@ use reconcile_kit::{
     },
 };
 
-use super::report::{report_without_status, to_note};
+use super::report::{note_unknown, report_without_status, to_note};
 use crate::{
     index::{Answer, Index, WatchedDefinition, watches::REQUIRED},
     model::unavailable,
@@ -162,20 +162,28 @@ impl Controller for DefinitionController {
     }
 
     fn report(&self, definition: &WatchedDefinition, end: End<'_, Self>) -> Report {
-        match end {
-            End::Settled {
-                plan: Answer::Known(Some(verdict)),
-                ..
-            } => {
-                let mut report = Report::new(Outcome::Done).condition(verdict.condition.clone());
-                report.notes = verdict.notices.iter().map(to_note).collect();
-                report.with_reconciling().observing(definition.meta())
-            }
-            End::Settled { done: true, .. } => Report::new(Outcome::Done).observing(definition.meta()),
-            End::Settled {
-                plan: Answer::None, ..
-            } => Report::without_verdict(definition),
-            end => report_without_status(end),
+        note_unknown(
+            report_end(definition, end),
+            definition.unknown_fields(),
+            definition.has_targets(),
+        )
+    }
+}
+
+fn report_end(definition: &WatchedDefinition, end: End<'_, DefinitionController>) -> Report {
+    match end {
+        End::Settled {
+            plan: Answer::Known(Some(verdict)),
+            ..
+        } => {
+            let mut report = Report::new(Outcome::Done).condition(verdict.condition.clone());
+            report.notes = verdict.notices.iter().map(to_note).collect();
+            report.with_reconciling().observing(definition.meta())
         }
+        End::Settled { done: true, .. } => Report::new(Outcome::Done).observing(definition.meta()),
+        End::Settled {
+            plan: Answer::None, ..
+        } => Report::without_verdict(definition),
+        end => report_without_status(end),
     }
 }

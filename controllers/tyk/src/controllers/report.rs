@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use reconcile_kit::{Controller, End, ErrorClass, Note, Outcome, ReconcileError, Report};
+use routewright_crds::unknown_fields::UNKNOWN_FIELD;
 
-use crate::{index::Answer, verdict::Notice};
+use crate::{index::Answer, objects::unknown_fields::UnknownFields, verdict::Notice};
 
 /// Requeue delay for an object that waits for a read. Only a safety net: the finished read triggers a reconcile.
 const PENDING_REQUEUE: Duration = Duration::from_secs(300);
@@ -48,5 +49,17 @@ pub(super) fn to_note(notice: &Notice) -> Note {
         warning: notice.warning,
         reason: notice.reason.into(),
         message: notice.message.clone(),
+    }
+}
+
+/// Adds the Warning that names the unknown fields of a spec.
+pub(super) fn note_unknown(report: Report, unknown: Option<&UnknownFields>, is_ours: bool) -> Report {
+    match unknown.and_then(|unknown| unknown.describe(is_ours)) {
+        Some(fields) => report.note(
+            true,
+            UNKNOWN_FIELD,
+            format!("{fields}: correct, move or remove the field"),
+        ),
+        None => report,
     }
 }

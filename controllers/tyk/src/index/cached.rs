@@ -21,7 +21,10 @@ use serde::{Deserialize, Deserializer, de::Error as _};
 use serde_json::Value;
 
 use super::packed::PackedStatus;
-use crate::objects::{self, DecodeError, GATEWAY_GROUP, Key, Kind, Object, TYK_GROUP};
+use crate::objects::{
+    self, DecodeError, GATEWAY_GROUP, Key, Kind, Object, TYK_GROUP,
+    unknown_fields::{CONTEXT_FIELDS, DEFINITION_FIELDS, FILTER_FIELDS, UnknownFields},
+};
 
 /// A kind that is watched.
 pub trait Marker: Clone + Send + Sync + 'static {
@@ -122,6 +125,7 @@ pub struct Watched<M> {
     status: Option<PackedStatus>,
     content: Arc<Mutex<Option<Content>>>,
     targets: bool,
+    unknown: Option<Box<UnknownFields>>,
     marker: PhantomData<fn() -> M>,
 }
 
@@ -129,6 +133,10 @@ impl<M: Marker> Watched<M> {
     /// Whether the object is a definition with targetRefs.
     pub(crate) fn has_targets(&self) -> bool {
         self.targets
+    }
+
+    pub(crate) fn unknown_fields(&self) -> Option<&UnknownFields> {
+        self.unknown.as_deref()
     }
 
     /// Takes the decoded object out. Returns `None` on later calls, and for kinds that are read on demand.
@@ -241,9 +249,20 @@ impl<'de, M: Marker> Deserialize<'de> for Watched<M> {
             status: status.map(PackedStatus::pack),
             content: Arc::new(Mutex::new(content)),
             targets,
+            unknown: find_unknown_fields(M::KIND, &value),
             marker: PhantomData,
         })
     }
+}
+
+fn find_unknown_fields(kind: Kind, object: &Value) -> Option<Box<UnknownFields>> {
+    let known = match kind {
+        Kind::OperatorContext => &CONTEXT_FIELDS,
+        Kind::TykOasApiDefinition => &DEFINITION_FIELDS,
+        Kind::AuthenticationFilter => &FILTER_FIELDS,
+        _ => return None,
+    };
+    UnknownFields::find(known, object.get("spec")?)
 }
 
 /// The parts of metadata that are kept. Read one by one: an odd timestamp must not take the object away.

@@ -12,6 +12,7 @@ use super::{
     field::{Field, non_empty},
     managed::ManagedSettings,
     text::check_safe,
+    unknown_fields::{prune_context, refuse_entry_slips, refuse_service_slips},
 };
 
 /// An OperatorContext. The connection counts only in a GatewayClass's context; in a Gateway's own context `env`,
@@ -86,7 +87,7 @@ impl OperatorContext {
             has_stray_demand: super::meta::requires_authentication(value),
             ..Self::default()
         };
-        ((), context.problems) = Field::root(value, "spec").collect(|spec| {
+        ((), context.problems) = Field::root(&prune_context(value), "spec").collect(|spec| {
             context.env = ConnectionFields::from_env(spec.field("env"));
             let (secret_ref, problems) = spec.field("secretRef").collect(read_reference);
             let env_problems = context.env.iter().flat_map(|env| env.problems.clone());
@@ -105,6 +106,8 @@ impl OperatorContext {
             let read_managed = |at: Field<'_>| ManagedSettings::read(at).map(Arc::new);
             (context.managed, context.managed_problems) = spec.field("managed").collect(read_managed);
         });
+        context.entry_problems.extend(refuse_entry_slips(value));
+        context.managed_problems.extend(refuse_service_slips(value));
         Ok(context)
     }
 

@@ -56,18 +56,6 @@ pub struct PortMapping {
 
 impl GatewaySettings {
     pub(super) fn read(at: Field<'_>) -> Self {
-        at.forbid_unknown(&[
-            "rawHeaderNames",
-            "websockets",
-            "javascript",
-            "http2",
-            "noDefaultCertificate",
-            "embedCertificates",
-            "hopPort",
-            "reservedPorts",
-            "readinessMarker",
-            "controlServiceRef",
-        ]);
         let is_true = |name| at.field(name).decode::<Option<bool>>() == Some(true);
         let reserved = at.field("reservedPorts");
         Self {
@@ -88,16 +76,8 @@ impl GatewaySettings {
 }
 
 impl DataPlaneEntry {
-    /// Refuses unknown fields and empty lists: a misspelled requirement would select every Gateway.
+    /// Refuses an empty list, which may be meant as all or as none.
     pub(super) fn read(at: Field<'_>) -> Self {
-        at.forbid_unknown(&[
-            "gateways",
-            "selector",
-            "namespaceSelector",
-            "serviceRef",
-            "ports",
-            "contextName",
-        ]);
         let (names, ports) = (at.field("gateways"), at.field("ports"));
         for list in [names, ports] {
             if list.is_set() && list.items().len() == 0 {
@@ -136,7 +116,6 @@ fn read_port(at: Field<'_>) -> Option<u16> {
 }
 
 fn read_mapping(at: Field<'_>) -> Option<PortMapping> {
-    at.forbid_unknown(&["port", "protocol", "targetPort"]);
     let protocol = at.field("protocol");
     let secure = match protocol.text() {
         Some("HTTP") => Some(false),

@@ -6,6 +6,7 @@ use serde_json::Value;
 use super::{
     DecodeError, Meta, Problem, Scope,
     field::{Field, non_empty},
+    unknown_fields::{prune_definition, refuse_target_slips},
 };
 
 /// A TykOasApiDefinition. Without `targets` it belongs to another operator, and Routewright reports nothing about it.
@@ -72,7 +73,15 @@ impl TykOasApiDefinition {
             meta: Meta::decode(value, Scope::Namespaced)?,
             ..Self::default()
         };
-        ((), definition.problems) = Field::root(value, "spec").collect(|spec| definition.read(spec));
+        ((), definition.problems) =
+            Field::root(&prune_definition(value), "spec").collect(|spec| definition.read(spec));
+        if !definition.targets.is_empty() {
+            let slips = refuse_target_slips(value);
+            definition
+                .problems
+                .retain(|problem| slips.iter().all(|slip| slip.path != problem.path));
+            definition.problems.extend(slips);
+        }
         Ok(definition)
     }
 
@@ -143,7 +152,7 @@ fn read_policy(at: Field<'_>, own: &str) -> Option<String> {
 }
 
 fn read_target(at: Field<'_>) -> Option<TargetRef> {
-    let target: TargetReference = at.decode_strict();
+    let target: TargetReference = at.decode();
     Some(TargetRef {
         group: target.group,
         kind: at.require("kind", target.kind)?,

@@ -40,19 +40,8 @@ const POD_FIELDS: [&str; 6] = [
     "topologySpreadConstraints",
 ];
 
-/// The fields of `spec.managed` that the context of a Gateway may set, besides `redis.persistent`. None of them chooses what a
-/// Pod runs or may read.
-const GATEWAY_FIELDS: [&str; 7] = [
-    "replicas",
-    "resources",
-    "service",
-    "drainSeconds",
-    "accessLogs",
-    "telemetry",
-    "maxRequestBytes",
-];
-
-/// The other fields. `serviceType` is among them so that a value which never had an effect takes no Gateway's address.
+/// The fields of `spec.managed` that only the context of a class may set. No other field chooses what a Pod runs or may read.
+/// `serviceType` is among them so that a value which never had an effect takes no Gateway's address.
 const CLASS_FIELDS: [&str; 8] = [
     "image",
     "serviceType",
@@ -125,11 +114,9 @@ impl ManagedSettings {
     /// Returns `None` if the field is left out.
     pub(super) fn read(at: Field<'_>) -> Option<Self> {
         at.is_set().then_some(())?;
-        at.forbid_unknown(&[&GATEWAY_FIELDS[..], &CLASS_FIELDS].concat());
         let pod = at.field("pod");
         pod.forbid_unknown(&POD_FIELDS);
         let redis = at.field("redis");
-        redis.forbid_unknown(&[&CLASS_REDIS_FIELDS[..], &["persistent"]].concat());
         let of_top = at
             .entries()
             .filter(|(name, _)| CLASS_FIELDS.contains(name) && *name != "redis");

@@ -21,15 +21,6 @@ pub struct ServiceSettings {
 
 impl ServiceSettings {
     pub(super) fn read(at: Field<'_>) -> Self {
-        at.forbid_unknown(&[
-            "type",
-            "externalTrafficPolicy",
-            "loadBalancerClass",
-            "loadBalancerSourceRanges",
-            "ipFamilyPolicy",
-            "ipFamilies",
-            "nodePorts",
-        ]);
         let policies = ["SingleStack", "PreferDualStack", "RequireDualStack"];
         Self {
             type_: read_type(at.field("type")),
@@ -70,7 +61,6 @@ fn read_node_ports(list: Field<'_>) -> Option<BTreeMap<u16, u16>> {
     let read_port = |at: Field<'_>| at.check_range::<u16>(at.decode(), 1..=65535);
     let mut ports = BTreeMap::new();
     for at in list.items() {
-        at.forbid_unknown(&["port", "nodePort"]);
         if let Some(port) = read_port(at.field("port"))
             && let Some(node_port) = read_port(at.field("nodePort"))
             && ports.insert(port, node_port).is_some()

@@ -31,6 +31,7 @@ pub mod route;
 pub mod telemetry;
 pub mod text;
 mod tls;
+pub(crate) mod unknown_fields;
 
 pub use self::core::{ConfigMap, EndpointSlice, Namespace, Secret, Service};
 pub use authentication_filter::AuthenticationFilter;

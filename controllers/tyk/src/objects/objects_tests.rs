@@ -451,7 +451,9 @@ fn a_definition_that_would_be_weaker_than_written_has_a_problem() {
         spec(json!({"targetRefs": [{"group": "g", "kind": "Gateway", "name": "x", "sectionName": "s"}]}));
     assert_eq!(
         said(&narrow.problems),
-        ["spec.targetRefs[0].sectionName: is not supported; remove the field"]
+        [
+            "spec.targetRefs[0].sectionName: is unknown (nearest known field: name), and may be meant to limit access; correct, move or remove it"
+        ]
     );
     for missing in [
         json!({}),

@@ -25,7 +25,6 @@ pub(crate) struct ReceiverCredential {
 impl ReceiverCredential {
     fn read(at: Field<'_>) -> Option<Self> {
         at.is_set().then_some(())?;
-        at.forbid_unknown(&["secretName", "header"]);
         let (secret, header) = (at.field("secretName"), at.field("header"));
         let secret_name = secret.text().filter(|name| is_object_name(name));
         let header_name = Some(header.text().unwrap_or("Authorization")).filter(|name| {
@@ -47,7 +46,6 @@ impl ReceiverCredential {
 
 impl TelemetrySettings {
     pub(super) fn read(at: Field<'_>) -> Self {
-        at.forbid_unknown(&["endpoint", "tracePercent", "credential"]);
         let (endpoint, percent) = (at.field("endpoint"), at.field("tracePercent"));
         let number = percent.decode::<Option<i32>>();
         Self {

@@ -254,7 +254,7 @@ pub(super) fn add_context(chain: &mut Chain<'_>, context: &Value) {
     chain.extend(report_unknown_settings(context));
 }
 
-/// Names the chart's settings that the API server has dropped from the context of the managed class.
+/// Names the chart's settings that have no effect in the context of the managed class.
 pub fn report_unknown_settings(context: &Value) -> Option<Link> {
     let names = context.annotation("routewright.dev/unknown-settings");
     (!names.is_empty()).then(|| {

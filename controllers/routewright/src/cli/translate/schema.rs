@@ -288,7 +288,7 @@ impl KnownKind {
                         .faults
                         .push(format!("{}: is unknown; did you mean {meant}?", below(name)));
                 }
-                (None, true) if has_all_fields => {
+                (None, true) if has_all_fields || self.is_stray(path, name) => {
                     found
                         .ignored
                         .push(format!("{}: is unknown, and has no effect", below(name)));
@@ -316,6 +316,13 @@ impl KnownKind {
                 found.faults.push(format!("{}: must be set", below(name)));
             }
         }
+    }
+
+    /// Whether an unknown field of an open object cannot be one of Tyk Operator's.
+    fn is_stray(&self, path: &str, name: &str) -> bool {
+        self.kind.name == kinds::CONTEXT.name
+            || ([kinds::DEFINITION.name, kinds::SESSION.name].contains(&self.kind.name)
+                && (path != "spec" || declares(self.schema.at("properties.spec"), name)))
     }
 
     /// Whether an unknown field of a closed object is a mistake. Otherwise it may be of a newer version.

@@ -99,3 +99,21 @@ async fn a_slip_is_named_with_its_place_and_does_not_keep_a_private_site_open() 
     );
     assert_eq!(story.ingress(), None);
 }
+
+#[tokio::test(start_paused = true)]
+async fn exposure_alone_warns_once_of_a_field_that_resembles_nothing() {
+    let objects = [
+        cluster(),
+        with_field(bucket(by_ingress()), "spec.colour", json!("red")),
+    ];
+    let namespace = objects[1]["metadata"]["namespace"].as_str().unwrap().to_owned();
+    let mut story = Story::begin(true, &both(), objects).await;
+    story.settle().await;
+    assert_eq!(list_children(&story).len(), 1);
+    let events = story.server.list("Event", &namespace);
+    let text = "spec.colour is unknown";
+    let warnings = events
+        .iter()
+        .filter(|event| event["type"] == "Warning" && event["note"].to_string().contains(text));
+    assert_eq!(warnings.count(), 1, "{events:?}");
+}

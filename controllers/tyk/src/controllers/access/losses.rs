@@ -10,11 +10,10 @@ use std::{
 use futures::future::join_all;
 use parking_lot::Mutex;
 use reconcile_kit::run::WorkQueue;
-use routewright_crds::TykSession;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
-use super::places::AccessPlaces;
+use super::{cached_session::CachedSession, places::AccessPlaces};
 use crate::{access::session::KeyValue, annotation::TykPlace, objects::Key};
 
 /// The time between two reads of a key, in each Tyk. The keys take turns.
@@ -112,7 +111,7 @@ impl KeyLedger {
 }
 
 /// Reads one key of each Tyk from time to time. If that one is missing, all keys of that Tyk are reconciled.
-pub(super) async fn watch_losses(ledger: KeyLedger, places: AccessPlaces, queue: WorkQueue<TykSession>) {
+pub(super) async fn watch_losses(ledger: KeyLedger, places: AccessPlaces, queue: WorkQueue<CachedSession>) {
     let is_missing = async |place: &TykPlace, hash: &str| {
         let connection = places.find_connection(place).await.ok()??;
         let client = places.sync.find_client(&connection).await.ok()?;

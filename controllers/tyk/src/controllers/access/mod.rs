@@ -5,6 +5,7 @@
 //! in `keys`, and `losses` notices an empty Redis. `places` leads from an annotation to a Tyk, and `wiring` registers it all.
 
 mod board;
+mod cached_session;
 mod keys;
 mod losses;
 mod places;

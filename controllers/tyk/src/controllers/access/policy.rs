@@ -1,10 +1,12 @@
 //! Plans and reports for `tyk-securitypolicy`. Sends no request.
 
+use std::sync::LazyLock;
+
 use reconcile_kit::{
     Controller, End, ErrorClass, Outcome, Plan, ReconcileError, Report, Request, StatusField,
     status::{StatusContract, StatusMode, progress::OBSERVED_GENERATION},
 };
-use routewright_crds::SecurityPolicy;
+use routewright_crds::{SecurityPolicy, unknown_fields::KnownFields};
 use serde_json::{Value, json};
 
 use super::{
@@ -17,8 +19,9 @@ use crate::{
         last_valid::find_valid,
         policy::{Granted, NamedRoute, check_policy, is_claimed, is_inactive, list_routes},
     },
+    controllers::report::note_unknown,
     index::Index,
-    objects::Key,
+    objects::{Key, unknown_fields::UnknownFields},
 };
 
 pub(super) const CONTRACT: StatusContract = StatusContract {
@@ -123,54 +126,57 @@ impl Controller for SecurityPolicyController {
     }
 
     fn report(&self, policy: &SecurityPolicy, end: End<'_, Self>) -> Report {
-        let (granted, faults, outcome) = match end {
-            End::Held(_) => return Report::untouched(Outcome::Done),
-            End::Failed(error) => return report_error(error),
-            End::Settled { done, .. } => match done {
-                PolicyDone::Silent(Outcome::Done) => return Report::without_verdict(policy),
-                PolicyDone::Silent(outcome) => return Report::untouched(outcome.clone()),
-                PolicyDone::Withdrawn => {
-                    let clear =
-                        |report: Report, field: &&'static str| report.field(field, StatusField::Clear);
-                    return ["linked_apis", TRANSACTION]
-                        .iter()
-                        .fold(Report::new(Outcome::Done), clear)
-                        .observing(&policy.metadata);
-                }
-                PolicyDone::Judged {
-                    granted,
-                    faults,
-                    outcome,
-                } => (granted, faults, outcome),
-            },
-        };
-        let success = match granted {
-            _ if is_inactive(policy) => "Tyk rejects every client of this policy, as its spec asks",
-            Some(granted) if granted.is_jwt => {
-                "Tyk applies the policy to the tokens whose definition names it"
-            }
-            _ => "Tyk applies the policy to its keys",
-        };
-        let note = match policy.spec.throttle_retry_limit {
-            Some(1..) => {
-                "; with the fixed-window limiter, each repetition of a throttled request counts twice"
-            }
-            _ => "",
-        };
-        let report = report_ready(build_ready(faults, &format!("{success}{note}")), outcome.clone())
-            .observing(&policy.metadata);
-        let Some(granted) = granted else {
-            // Tyk Operator's CRD requires an id.
-            let id = policy.status.as_ref().and_then(|status| status.pol_id.clone());
-            return report.field("pol_id", StatusField::Set(id.unwrap_or_default().into()));
-        };
-        let link = |route: &Key| json!({"kind": route.owner_kind(), "namespace": route.namespace, "name": route.name});
-        let linked = match granted.routes.is_empty() {
-            true => StatusField::Clear,
-            false => StatusField::Set(granted.routes.iter().map(link).collect::<Value>()),
-        };
-        report
-            .field("pol_id", StatusField::Set(granted.id.clone().into()))
-            .field("linked_apis", linked)
+        static KNOWN: LazyLock<KnownFields> = LazyLock::new(KnownFields::of::<SecurityPolicy>);
+        let unknown = UnknownFields::find(&KNOWN, &json!(policy.spec));
+        // The condition of a claimed policy names its other unknown fields.
+        note_unknown(report_end(policy, end), unknown.as_deref(), false)
     }
+}
+
+fn report_end(policy: &SecurityPolicy, end: End<'_, SecurityPolicyController>) -> Report {
+    let (granted, faults, outcome) = match end {
+        End::Held(_) => return Report::untouched(Outcome::Done),
+        End::Failed(error) => return report_error(error),
+        End::Settled { done, .. } => match done {
+            PolicyDone::Silent(Outcome::Done) => return Report::without_verdict(policy),
+            PolicyDone::Silent(outcome) => return Report::untouched(outcome.clone()),
+            PolicyDone::Withdrawn => {
+                let clear = |report: Report, field: &&'static str| report.field(field, StatusField::Clear);
+                return ["linked_apis", TRANSACTION]
+                    .iter()
+                    .fold(Report::new(Outcome::Done), clear)
+                    .observing(&policy.metadata);
+            }
+            PolicyDone::Judged {
+                granted,
+                faults,
+                outcome,
+            } => (granted, faults, outcome),
+        },
+    };
+    let success = match granted {
+        _ if is_inactive(policy) => "Tyk rejects every client of this policy, as its spec asks",
+        Some(granted) if granted.is_jwt => "Tyk applies the policy to the tokens whose definition names it",
+        _ => "Tyk applies the policy to its keys",
+    };
+    let note = match policy.spec.throttle_retry_limit {
+        Some(1..) => "; with the fixed-window limiter, each repetition of a throttled request counts twice",
+        _ => "",
+    };
+    let report = report_ready(build_ready(faults, &format!("{success}{note}")), outcome.clone())
+        .observing(&policy.metadata);
+    let Some(granted) = granted else {
+        // Tyk Operator's CRD requires an id.
+        let id = policy.status.as_ref().and_then(|status| status.pol_id.clone());
+        return report.field("pol_id", StatusField::Set(id.unwrap_or_default().into()));
+    };
+    let link =
+        |route: &Key| json!({"kind": route.owner_kind(), "namespace": route.namespace, "name": route.name});
+    let linked = match granted.routes.is_empty() {
+        true => StatusField::Clear,
+        false => StatusField::Set(granted.routes.iter().map(link).collect::<Value>()),
+    };
+    report
+        .field("pol_id", StatusField::Set(granted.id.clone().into()))
+        .field("linked_apis", linked)
 }

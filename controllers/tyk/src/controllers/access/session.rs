@@ -9,6 +9,7 @@ use routewright_crds::TykSession;
 
 use super::{
     board::{PolicyBoard, PolicyResult},
+    cached_session::CachedSession,
     places::{TRANSACTION, report_error, report_ready},
 };
 use crate::{
@@ -17,6 +18,7 @@ use crate::{
         session::{KeySource, check_session, is_session_claimed, judge_policies, list_policies},
     },
     annotation::TykPlace,
+    controllers::report::note_unknown,
     objects::Key,
 };
 
@@ -123,12 +125,12 @@ pub(super) struct SessionController {
 }
 
 impl Controller for SessionController {
-    type Object = TykSession;
+    type Object = CachedSession;
     type Plan = SessionPlan;
     type Done = SessionDone;
     const NAME: &'static str = "tyk-session";
 
-    async fn plan(&self, request: &Request<TykSession>) -> Result<Plan<SessionPlan>, ReconcileError> {
+    async fn plan(&self, request: &Request<CachedSession>) -> Result<Plan<SessionPlan>, ReconcileError> {
         if request.deleting {
             return Ok(Plan::new(SessionPlan {
                 goal: SessionGoal::Remove,
@@ -147,46 +149,54 @@ impl Controller for SessionController {
         Ok(Plan::new(plan_session(&request.object, &policies)))
     }
 
-    fn report(&self, session: &TykSession, end: End<'_, Self>) -> Report {
-        let (plan, done) = match end {
-            End::Settled { plan, done, .. } => (plan, done),
-            End::Held(_) => return Report::untouched(Outcome::Done),
-            End::Failed(error) => return report_error(error),
-        };
-        let mut faults = [done.faults.as_slice(), &plan.faults].concat();
-        let outcome = done.outcome.clone();
-        match plan.goal {
-            SessionGoal::Release if !session.finalizers().contains(&self.finalizer) => {
-                return Report {
-                    outcome,
-                    ..Report::without_verdict(session)
-                };
-            }
-            SessionGoal::Release | SessionGoal::Remove => {
-                let state = if done.faults.is_empty() {
-                    "is revoked"
-                } else {
-                    "may still work, and is to be revoked"
-                };
-                let message = format!(
-                    "the key {state}, because its object is deleted or names no policy of this operator"
-                );
-                faults.push(AccessFault::new("Revoked", message));
-            }
-            SessionGoal::Keep => {
-                return report_ready(build_ready(&faults, ""), outcome).observing(&session.metadata);
-            }
-            SessionGoal::Serve(_) => {}
-        }
-        let secret = KeySource::of(session).secret;
-        let ready = build_ready(&faults, &format!("Tyk accepts the key in Secret {secret}"));
-        let hash = done
-            .hash
-            .clone()
-            .map_or(StatusField::Clear, |hash| StatusField::Set(hash.into()));
-        report_ready(ready, outcome)
-            .observing(&session.metadata)
-            .field("keyHash", hash)
-            .field("secretName", StatusField::Set(secret.name.clone().into()))
+    fn report(&self, session: &CachedSession, end: End<'_, Self>) -> Report {
+        let is_ours = matches!(&end, End::Settled { plan, .. } if plan.goal != SessionGoal::Release);
+        note_unknown(
+            report_end(session, end, &self.finalizer),
+            session.unknown.as_deref(),
+            is_ours,
+        )
     }
+}
+
+fn report_end(session: &TykSession, end: End<'_, SessionController>, finalizer: &str) -> Report {
+    let (plan, done) = match end {
+        End::Settled { plan, done, .. } => (plan, done),
+        End::Held(_) => return Report::untouched(Outcome::Done),
+        End::Failed(error) => return report_error(error),
+    };
+    let mut faults = [done.faults.as_slice(), &plan.faults].concat();
+    let outcome = done.outcome.clone();
+    match plan.goal {
+        SessionGoal::Release if !session.finalizers().iter().any(|name| name == finalizer) => {
+            return Report {
+                outcome,
+                ..Report::without_verdict(session)
+            };
+        }
+        SessionGoal::Release | SessionGoal::Remove => {
+            let state = if done.faults.is_empty() {
+                "is revoked"
+            } else {
+                "may still work, and is to be revoked"
+            };
+            let message =
+                format!("the key {state}, because its object is deleted or names no policy of this operator");
+            faults.push(AccessFault::new("Revoked", message));
+        }
+        SessionGoal::Keep => {
+            return report_ready(build_ready(&faults, ""), outcome).observing(&session.metadata);
+        }
+        SessionGoal::Serve(_) => {}
+    }
+    let secret = KeySource::of(session).secret;
+    let ready = build_ready(&faults, &format!("Tyk accepts the key in Secret {secret}"));
+    let hash = done
+        .hash
+        .clone()
+        .map_or(StatusField::Clear, |hash| StatusField::Set(hash.into()));
+    report_ready(ready, outcome)
+        .observing(&session.metadata)
+        .field("keyHash", hash)
+        .field("secretName", StatusField::Set(secret.name.clone().into()))
 }

@@ -11,6 +11,7 @@ use routewright_crds::TykSession;
 use tokio::time::Instant;
 
 use super::{
+    cached_session::CachedSession,
     keys::{KeyState, KeyWork, REVOCATION_WATCH, STEADY_ROUNDS, revoke_key},
     losses::KeyLedger,
     places::{AccessPlaces, Recorder, describe_error},
@@ -347,7 +348,7 @@ impl Effects<SessionController> for SessionEffects {
     }
 
     // The finalizer comes with the annotation, in one patch.
-    fn wants_finalizer(_: &TykSession) -> bool {
+    fn wants_finalizer(_: &CachedSession) -> bool {
         false
     }
 
@@ -357,7 +358,7 @@ impl Effects<SessionController> for SessionEffects {
 
     async fn perform(
         &self,
-        request: &Request<TykSession>,
+        request: &Request<CachedSession>,
         plan: &SessionPlan,
         owner: &OwnerPatch,
     ) -> Result<SessionDone, ReconcileError> {
@@ -436,7 +437,7 @@ impl Effects<SessionController> for SessionEffects {
 
     async fn undo(
         &self,
-        request: &Request<TykSession>,
+        request: &Request<CachedSession>,
         plan: &SessionPlan,
         owner: &OwnerPatch,
     ) -> Result<Undone<SessionDone>, ReconcileError> {

@@ -11,6 +11,7 @@ use routewright_crds::{SecurityPolicy, TykSession};
 
 use super::{
     board::{PolicyBoard, list_followed},
+    cached_session::CachedSession,
     losses::watch_losses,
     places::AccessPlaces,
     policy::{self, SecurityPolicyController},
@@ -42,7 +43,7 @@ type RouteListener = Box<dyn Fn(&[Key]) + Send + Sync>;
 /// Returns a listener that enqueues the keys of a policy.
 fn follow_with_keys(context: &Context) -> ResultListener {
     let queue = context.queue::<SessionController>();
-    let sessions = context.cache::<TykSession>();
+    let sessions = context.cache::<CachedSession>();
     Box::new(move |policy| {
         queue.push_matching(&sessions.store(), |session| {
             list_policies(session).contains(policy)
@@ -112,7 +113,7 @@ fn describe<C: Controller>(
         })
 }
 
-fn is_source(secret: &WatchedSecret, session: &TykSession) -> bool {
+fn is_source(secret: &WatchedSecret, session: &CachedSession) -> bool {
     Key::of(secret) == KeySource::of(session).secret
 }
 

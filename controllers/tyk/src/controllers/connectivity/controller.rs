@@ -20,7 +20,7 @@ use super::{
     schema::InstalledSchema,
 };
 use crate::{
-    controllers::report::report_without_status,
+    controllers::report::{note_unknown, report_without_status},
     index::{Answer, Index, cached::WatchedContext},
     objects::Key,
     sync::Fleets,
@@ -63,40 +63,45 @@ impl Controller for ContextController {
     }
 
     fn report(&self, context: &WatchedContext, end: End<'_, Self>) -> Report {
-        let has_condition = context
-            .conditions()
-            .iter()
-            .any(|c| is_own_condition(&c.type_, &c.message));
-        match end {
-            // A process without managed data planes has called the context unusable.
-            End::Settled {
-                plan: Answer::Known(verdict),
-                ..
-            } if has_condition && verdict.state == ContextState::Managed && !verdict.is_shared => {
-                Report::new(Outcome::Done).observing(context.meta())
-            }
-            End::Settled {
-                plan: Answer::Known(verdict),
-                ..
-            } if matches!(verdict.state, ContextState::Managed | ContextState::Foreign) => {
-                Report::without_verdict(context)
-            }
-            End::Settled {
-                plan: Answer::Known(verdict),
-                done,
-                ..
-            } => report_diagnosis(verdict, done)
-                .with_reconciling()
-                .observing(context.meta()),
-            // No class names the context now.
-            End::Settled {
-                plan: Answer::None, ..
-            } if has_condition => Report::new(Outcome::Done).observing(context.meta()),
-            End::Settled {
-                plan: Answer::None, ..
-            } => Report::without_verdict(context),
-            end => report_without_status(end),
+        let is_foreign = matches!(&end, End::Settled { plan: Answer::Known(verdict), .. } if verdict.state == ContextState::Foreign);
+        note_unknown(report_end(context, end), context.unknown_fields(), !is_foreign)
+    }
+}
+
+fn report_end(context: &WatchedContext, end: End<'_, ContextController>) -> Report {
+    let has_condition = context
+        .conditions()
+        .iter()
+        .any(|c| is_own_condition(&c.type_, &c.message));
+    match end {
+        // A process without managed data planes has called the context unusable.
+        End::Settled {
+            plan: Answer::Known(verdict),
+            ..
+        } if has_condition && verdict.state == ContextState::Managed && !verdict.is_shared => {
+            Report::new(Outcome::Done).observing(context.meta())
         }
+        End::Settled {
+            plan: Answer::Known(verdict),
+            ..
+        } if matches!(verdict.state, ContextState::Managed | ContextState::Foreign) => {
+            Report::without_verdict(context)
+        }
+        End::Settled {
+            plan: Answer::Known(verdict),
+            done,
+            ..
+        } => report_diagnosis(verdict, done)
+            .with_reconciling()
+            .observing(context.meta()),
+        // No class names the context now.
+        End::Settled {
+            plan: Answer::None, ..
+        } if has_condition => Report::new(Outcome::Done).observing(context.meta()),
+        End::Settled {
+            plan: Answer::None, ..
+        } => Report::without_verdict(context),
+        end => report_without_status(end),
     }
 }
 

@@ -17,7 +17,10 @@ use crate::{
             view::View,
         },
     },
-    objects::{Gateway, Key, Kind, OperatorContext, managed::ManagedSettings, observation::ObservationLevel},
+    objects::{
+        Gateway, Key, Kind, OperatorContext, managed::ManagedSettings, observation::ObservationLevel,
+        unknown_fields::is_slip,
+    },
     verdict::{Connection, ManagedPlane, PlaneDemand},
 };
 
@@ -172,7 +175,7 @@ pub(in crate::model) fn check_overrides<'a>(
         .flat_map(|own| &own.managed_problems);
     let mut of_service = problems.filter(|problem| {
         let rest = problem.path.strip_prefix("spec.managed.service");
-        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
+        is_slip(problem) || rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
     });
     match of_service.next() {
         Some(problem) => Err(format!(

@@ -216,10 +216,7 @@ fn the_context_of_a_gateway_sets_neither_ports_nor_abilities() {
 #[test]
 fn malformed_entries_refuse_the_class_and_name_the_field() {
     for (entry, words) in [
-        (
-            json!({"gateway": ["infra/edge"]}),
-            "[0].gateway: is not supported",
-        ),
+        (json!({"gateway": ["infra/edge"]}), "[0].gateway: is unknown"),
         (json!({"gateways": []}), "[0].gateways: must have an entry"),
         (
             json!({"gateways": ["edge"]}),
@@ -227,7 +224,7 @@ fn malformed_entries_refuse_the_class_and_name_the_field() {
         ),
         (
             json!({"selector": {"labels": {}}}),
-            "[0].selector.labels: is not supported",
+            "[0].selector.labels: is unknown",
         ),
         (
             json!({"ports": [{"port": 80, "protocol": "TCP", "targetPort": 1}]}),

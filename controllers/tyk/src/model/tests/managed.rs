@@ -320,8 +320,8 @@ fn a_mistake_in_the_service_of_a_gateway_never_gives_it_that_of_the_class() {
             "loadBalancerSourceRanges: must be a list",
         ),
         (
-            json!({"externalIPs": ["192.0.2.1"]}),
-            "externalIPs: is not supported",
+            json!({"loadBalancerSourceRange": ["192.0.2.0/24"]}),
+            "loadBalancerSourceRange: is unknown",
         ),
         (
             json!({"nodePorts": [port, port]}),

@@ -64,7 +64,9 @@ async fn given_this_service_then_these_addresses() {
 }
 
 /// Events that follow from the objects alone; the others of the page are shown where they happen.
-const ELSEWHERE: [&str; 22] = [
+const ELSEWHERE: [&str; 23] = [
+    // The scenario `field_slips` shows it on each kind.
+    "UnknownField",
     // The framework's own, shown by its tests `adversity` and `status_lists`.
     "StatusNotWritten",
     "StatusTruncated",

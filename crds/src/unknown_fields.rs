@@ -1,10 +1,13 @@
-//! Finds the fields of a spec that its CRD does not declare, and the nearest known names. Pure.
+//! Finds the fields of a spec that its CRD does not declare, and the nearest known names. Pure. The controllers share this
+//! module, which offers no stable API.
 
 use std::collections::BTreeMap;
 
 use kube::CustomResourceExt;
 use serde_json::Value;
 
+/// The reason of the Warning event.
+pub const UNKNOWN_FIELD: &str = "UnknownField";
 /// The most fields that one message names.
 const MOST_NAMED: usize = 5;
 /// The most unknown fields of one object that are examined.
@@ -14,31 +17,50 @@ const LONGEST_NAME: usize = 48;
 
 /// The declared fields of an object, or of the items of a list. Without any, every content is known.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct KnownFields(BTreeMap<String, KnownFields>);
+pub struct KnownFields(BTreeMap<String, KnownFields>);
 
 /// A field that no schema declares. Holds no value, because a value may be a secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct UnknownField {
-    path: String,
+pub struct UnknownField {
+    pub path: String,
     name: String,
     /// A name in the same object, or the path of a field elsewhere.
-    nearest: String,
+    pub nearest: String,
     /// A name in the same object is so near that this one is probably a misspelling.
     pub is_misspelt: bool,
 }
 
 /// An unknown field as the user wrote it.
 #[derive(Clone, Copy)]
-pub(crate) struct WrittenField<'a> {
+pub struct WrittenField<'a> {
     /// The path of the object that holds it.
     pub parent: &'a str,
     pub name: &'a str,
     pub value: &'a Value,
 }
 
+impl WrittenField<'_> {
+    /// Whether the name is similar to one of these, or the value holds a field of such a name.
+    pub fn resembles_any(&self, names: &[&str]) -> bool {
+        names
+            .iter()
+            .any(|name| is_similar(self.name, name) || has_field(self.value, name))
+    }
+}
+
+fn has_field(value: &Value, name: &str) -> bool {
+    match value {
+        Value::Object(fields) => {
+            fields.contains_key(name) || fields.values().any(|below| has_field(below, name))
+        }
+        Value::Array(items) => items.iter().any(|item| has_field(item, name)),
+        _ => false,
+    }
+}
+
 impl KnownFields {
     /// Reads the fields of `spec` from the CRD that this program generates.
-    pub(crate) fn of<K: CustomResourceExt>() -> Self {
+    pub fn of<K: CustomResourceExt>() -> Self {
         let crd = serde_json::to_value(K::crd()).unwrap_or_default();
         let spec = crd.pointer("/spec/versions/0/schema/openAPIV3Schema/properties/spec");
         spec.map(Self::from_schema).unwrap_or_default()
@@ -54,12 +76,12 @@ impl KnownFields {
         )
     }
 
-    pub(super) fn find_below(&self, name: &str) -> Option<&Self> {
+    pub fn find_below(&self, name: &str) -> Option<&Self> {
         self.0.get(name)
     }
 
     /// Replaces the fields below `path`.
-    pub(crate) fn declare(mut self, path: &[&str], names: &[&str]) -> Self {
+    pub fn declare(mut self, path: &[&str], names: &[&str]) -> Self {
         let below = path
             .iter()
             .fold(&mut self, |at, name| at.0.entry((*name).to_owned()).or_default());
@@ -70,28 +92,33 @@ impl KnownFields {
         self
     }
 
-    pub(crate) fn find_unknown(&self, spec: &Value) -> Vec<UnknownField> {
+    pub fn find_unknown(&self, spec: &Value) -> Vec<UnknownField> {
         self.find_unknown_where(spec, &|_| true)
     }
 
     /// Finds the unknown fields that pass a test.
-    pub(crate) fn find_unknown_where(
+    pub fn find_unknown_where(
         &self,
         spec: &Value,
         counts: &dyn Fn(WrittenField<'_>) -> bool,
     ) -> Vec<UnknownField> {
         let mut found = Vec::new();
         self.walk(spec, "spec", counts, &mut found);
-        for field in found
-            .iter_mut()
-            .take(MOST_NAMED)
-            .filter(|field| !field.is_misspelt)
-        {
-            if let Some(place) = self.find_place(field) {
-                field.nearest = place;
+        self.suggest_places(&mut found);
+        found
+    }
+
+    /// Suggests a field elsewhere. A name that exists elsewhere and resembles a neighbour gets both suggestions.
+    pub fn suggest_places(&self, found: &mut [UnknownField]) {
+        for field in found.iter_mut().take(MOST_NAMED) {
+            match self.find_place(field) {
+                Some(place) if !field.is_misspelt => field.nearest = place,
+                Some(place) if place.rsplit('.').next() == Some(&field.name) => {
+                    field.nearest = format!("{} or {place}", field.nearest);
+                }
+                _ => {}
             }
         }
-        found
     }
 
     /// Returns the path of the nearest field elsewhere that has a similar name.
@@ -103,6 +130,7 @@ impl KnownFields {
                 if is_similar(&field.name, name) {
                     places.push((
                         count_edits(&field.name, name),
+                        count_steps(&field.path, &path),
                         count_edits(&field.path, &path),
                         path.clone(),
                     ));
@@ -114,7 +142,7 @@ impl KnownFields {
     }
 
     /// Finds the unknown fields of one entry of the list `spec.NAME`.
-    pub(crate) fn find_unknown_in_entry(&self, name: &str, index: usize, spec: &Value) -> Vec<UnknownField> {
+    pub fn find_unknown_in_entry(&self, name: &str, index: usize, spec: &Value) -> Vec<UnknownField> {
         let mut found = Vec::new();
         if let Some((known, entry)) = self
             .0
@@ -123,11 +151,29 @@ impl KnownFields {
         {
             known.walk(entry, &format!("spec.{name}[{index}]"), &|_| true, &mut found);
         }
+        self.suggest_places(&mut found);
         found
     }
 
+    /// Removes the unknown fields at every depth, as the API server does with a closed schema.
+    pub fn prune(&self, value: &mut Value) {
+        match value {
+            _ if self.0.is_empty() => {}
+            Value::Array(items) => items.iter_mut().for_each(|item| self.prune(item)),
+            Value::Object(fields) => {
+                fields.retain(|name, _| self.0.contains_key(name));
+                for (name, known) in &self.0 {
+                    if let Some(below) = fields.get_mut(name) {
+                        known.prune(below);
+                    }
+                }
+            }
+            _ => {}
+        }
+    }
+
     /// Whether a field at any depth has this name or a similar one.
-    pub(crate) fn resembles(&self, name: &str) -> bool {
+    pub fn resembles(&self, name: &str) -> bool {
         self.0
             .iter()
             .any(|(known, below)| is_similar(name, known) || below.resembles(name))
@@ -169,7 +215,7 @@ impl KnownFields {
     }
 
     /// Describes an unknown field of the object at `path`.
-    pub(crate) fn compare(&self, path: &str, name: &str) -> Option<UnknownField> {
+    pub fn compare(&self, path: &str, name: &str) -> Option<UnknownField> {
         let name: String = name.chars().take(LONGEST_NAME).collect();
         let nearest = self.0.keys().min_by_key(|known| count_edits(&name, known))?;
         Some(UnknownField {
@@ -181,18 +227,28 @@ impl KnownFields {
     }
 }
 
+/// Counts the levels up and down between the objects that hold two fields.
+fn count_steps(written: &str, known: &str) -> usize {
+    let [from, to] = [written, known].map(|path| {
+        let (parent, _) = path.rsplit_once('.').unwrap_or_default();
+        Vec::from_iter(parent.split('.').filter_map(|name| name.split('[').next()))
+    });
+    let shared = from.iter().zip(&to).take_while(|(a, b)| a == b).count();
+    from.len() + to.len() - 2 * shared
+}
+
 fn count_edits(written: &str, known: &str) -> usize {
     strsim::osa_distance(&written.to_lowercase(), &known.to_lowercase())
 }
 
 /// Whether a name is the known one, or probably a misspelling of it.
-pub(super) fn is_similar(written: &str, known: &str) -> bool {
+pub fn is_similar(written: &str, known: &str) -> bool {
     let most = (known.len() / 3).clamp(1, 3);
     written.chars().count().abs_diff(known.len()) <= most && count_edits(written, known) <= most
 }
 
 /// Describes the unknown fields, and then the other problems. Returns `None` if both lists are empty.
-pub(crate) fn describe_problems(unknown: &[UnknownField], others: Vec<String>) -> Option<String> {
+pub fn describe_problems(unknown: &[UnknownField], others: Vec<String>) -> Option<String> {
     let describe = |UnknownField { path, nearest, .. }: &UnknownField| {
         format!("{path} is unknown (nearest known field: {nearest})")
     };
@@ -204,21 +260,12 @@ pub(crate) fn describe_problems(unknown: &[UnknownField], others: Vec<String>) -
     (!all.is_empty()).then(|| all.join(", "))
 }
 
-/// The end of garage-operator's finalizers. That operator knows the fields of its own objects.
-const FOREIGN_FINALIZERS: &str = ".garage.rajsingh.info/finalizer";
-
-/// Whether garage-operator manages the object.
-pub(super) fn has_foreign_finalizer(metadata: &kube::core::ObjectMeta) -> bool {
-    let mut finalizers = metadata.finalizers.iter().flatten();
-    finalizers.any(|name| name.ends_with(FOREIGN_FINALIZERS))
-}
-
 #[cfg(test)]
 mod tests {
-    use routewright_crds::GarageKey;
     use serde_json::json;
 
     use super::*;
+    use crate::GarageKey;
 
     fn describe(spec: &Value) -> Option<String> {
         describe_problems(&KnownFields::of::<GarageKey>().find_unknown(spec), Vec::new())

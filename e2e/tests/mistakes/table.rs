@@ -161,7 +161,26 @@ pub(super) fn list_rows() -> Vec<Row> {
         row("door", "IngressClass", Setup::Ingress, Piece::IngressClass, spec("names missing parameters", json!({"parameters": {"kind": "Typo", "name": "typo"}})), revoked),
     ];
     rows.extend(list_login_rows());
+    for (name, what, slip) in list_misplaced_fields() {
+        rows.iter_mut().find(|row| row.name == name).unwrap().slips.push((what, slip));
+    }
     rows
+}
+
+/// Lists further slips, each with the name of its row.
+#[rustfmt::skip]
+fn list_misplaced_fields() -> Vec<(&'static str, &'static str, Slip)> {
+    let spec = |spec: Value| Slip::Patch(json!({"spec": spec}));
+    let target = json!({"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "name": "definition-route", "sectionName": "a"});
+    let login = json!({"spec": {"private": true, "backendRef": {"name": "l-mark-login"}}});
+    vec![
+        ("context", "a misplaced field", spec(json!({"gateway": {"keepAccepted": true}}))),
+        ("context", "a misplaced selector", spec(json!({"dataPlanes": [{"matchLabels": {"team": "a"}}]}))),
+        ("filter", "a misplaced field", spec(json!({"ownerHeader": "X-Owner"}))),
+        ("definition", "a misplaced field", spec(json!({"tykOAS": {"configmapRef": {"categories": ["a"]}}}))),
+        ("definition", "a target with `sectionName`", spec(json!({"targetRefs": [target]}))),
+        ("l-mark", "a misplaced login", Slip::Rollback(login)),
+    ]
 }
 
 /// Renders the table of the manual.

@@ -4,7 +4,7 @@ use std::fs;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use routewright_e2e::base::net::request_here;
 use routewright_e2e::base::sh;
@@ -17,6 +17,7 @@ use super::{BREAKABLE, TURN, build_values, kubectl, locate_chart, until};
 
 const HOST: &str = "shop.example.org";
 const PAGE: &str = "the page";
+const OBJECTS: usize = 100;
 
 fn await_health(argo: &ArgoCd<'_>, health: &str) {
     argo.await_status(health, |status| status["health"]["status"] == health)
@@ -72,11 +73,17 @@ async fn argo_cd_knows_the_health_of_each_kind() {
     );
 }
 
+fn build_site(platform: &Platform, alias: &str) -> Value {
+    let exposure = json!({"gateway": {"parentRefs": [{"name": "public"}]},
+        "backendRef": {"name": "garage", "port": platform.garage.address(WEB).port()}});
+    json!({"apiVersion": "garage.rajsingh.info/v1beta1", "kind": "GarageBucket", "metadata": {"name": "site"},
+        "spec": {"clusterRef": {"name": "garage"}, "globalAlias": alias, "deletionPolicy": "Retain",
+            "website": {"enabled": true}, "websiteExposure": exposure}})
+}
+
 /// Returns a route with its filter, policy and key, and a site. `name` is that of the route and the filter, and the site's alias.
 fn build_shop(platform: &Platform, name: &str) -> Value {
     let filter = json!({"type": "ExtensionRef", "extensionRef": {"group": "routewright.dev", "kind": "AuthenticationFilter", "name": name}});
-    let exposure = json!({"gateway": {"parentRefs": [{"name": "public"}]},
-        "backendRef": {"name": "garage", "port": platform.garage.address(WEB).port()}});
     // Argo CD compares a route with the defaults that the API server adds.
     let parent = json!({"group": "gateway.networking.k8s.io", "kind": "Gateway", "name": "public"});
     let backend =
@@ -90,9 +97,7 @@ fn build_shop(platform: &Platform, name: &str) -> Value {
             "spec": {"access_rights_array": [{"kind": "HTTPRoute", "name": name}]}},
         {"apiVersion": "tyk.tyk.io/v1alpha1", "kind": "TykSession", "metadata": {"name": "ada"},
             "spec": {"policies": [{"name": "customers"}]}},
-        {"apiVersion": "garage.rajsingh.info/v1beta1", "kind": "GarageBucket", "metadata": {"name": "site"},
-            "spec": {"clusterRef": {"name": "garage"}, "globalAlias": name, "deletionPolicy": "Retain",
-                "website": {"enabled": true}, "websiteExposure": exposure}},
+        build_site(platform, name),
     ]})
 }
 
@@ -189,4 +194,77 @@ async fn argo_cd_syncs_renames_and_prunes_a_protected_route_and_a_site() {
         statuses.len()
     ));
     assert!(passed == 0 && statuses.contains(&401), "{statuses:?}");
+}
+
+/// Asks for the page while `work` runs, and prints the number of failed requests.
+fn count_failures(tyk: SocketAddr, host: &str, work: impl FnOnce() + Send) {
+    let (mut requests, mut failures, mut outage) = (0, 0, Duration::ZERO);
+    std::thread::scope(|scope| {
+        let job = scope.spawn(work);
+        while !job.is_finished() {
+            let begun = Instant::now();
+            let (status, text) = ask(tyk, host, None);
+            std::thread::sleep(Duration::from_millis(20));
+            requests += 1;
+            if status == 200 {
+                assert_eq!(text, PAGE);
+            } else {
+                failures += 1;
+                outage += begun.elapsed();
+            }
+        }
+    });
+    sh::say(format!(
+        "the rename failed {failures} of {requests} requests, for {outage:.1?}"
+    ));
+    assert!(outage < Duration::from_secs(30), "the site waited for a timer");
+}
+
+#[tokio::test]
+#[ignore = "needs micromamba or pip"]
+async fn argo_cd_renames_a_bucket_with_empty_on_delete_and_every_object_stays() {
+    let _turn = TURN.lock().await;
+    let mut platform = Platform::start().await.unwrap();
+    platform.start_operator().unwrap();
+    let (argo, tyk) = (ArgoCd::start(&platform.plane).unwrap(), platform.tyk.public);
+    let (garage, host) = (&platform.garage, format!("blog{ROOT_DOMAIN}"));
+    // Given a site whose deletion would destroy its objects
+    let file = argo.repository().join("site.json");
+    let mut site = build_site(&platform, "blog");
+    site["spec"]["deletionPolicy"] = json!("Delete");
+    site["spec"]["emptyOnDelete"] = json!(true);
+    fs::write(&file, site.to_string()).unwrap();
+    argo.sync().unwrap();
+    await_health(&argo, "Healthy");
+    assert!(!kubectl(&platform, "get garagebucket site -o yaml").contains("has no effect"));
+    let id = garage.bucket_id("blog").await.unwrap();
+    let key = garage.create_key("author").await.unwrap();
+    garage.allow(&id, &key).await.unwrap();
+    garage.put_page("blog", PAGE).await.unwrap();
+    let names: Vec<_> = (0..OBJECTS).map(|number| format!("posts/{number}")).collect();
+    for name in &names {
+        garage.put("blog", name, &key, name.as_bytes()).await.unwrap();
+    }
+
+    // When one commit changes the name and adds the id
+    site["metadata"]["name"] = json!("journal");
+    site["spec"]["bucketId"] = json!(id);
+    fs::write(&file, site.to_string()).unwrap();
+    count_failures(tyk, &host, || {
+        argo.sync().unwrap();
+        await_health(&argo, "Healthy");
+        await_answer(tyk, &host, None, (200, PAGE));
+    });
+
+    // Then only the new object is left, and its site serves every object
+    let left = kubectl(
+        &platform,
+        "get garagebuckets,httproutes -o jsonpath={.items[*].metadata.name}",
+    );
+    assert_eq!(left.trim(), "journal journal-website");
+    assert_eq!(garage.bucket_id("blog").await.unwrap(), id);
+    for name in names {
+        let answer = request_here(tyk, "GET", &format!("/{name}"), &[("Host", &host)], b"").unwrap();
+        assert_eq!(answer.text(), name);
+    }
 }

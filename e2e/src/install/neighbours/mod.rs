@@ -18,7 +18,7 @@ use crate::backend::processes::Processes;
 use crate::base::error::{IoContext, Result};
 use crate::base::sh;
 use crate::base::token::random_token;
-use crate::install::garage::{ADMIN, Garage, WEB};
+use crate::install::garage::{ADMIN, Garage, S3, WEB};
 use crate::install::operator;
 use crate::install::tyk::{self, Which};
 use crate::tools::prebuilt::{GARAGE, KUBERNETES_1_34, Prebuilt, VALKEY};
@@ -168,6 +168,7 @@ impl Platform {
         let service = |name, port: u16| build_service(NAMESPACE, name, &json!({"ports": [{"port": port}]}));
         let secure = json!({"ports": [{"name": "http", "port": 80}, {"name": "https", "port": 443}]});
         let connection = json!({"adminApiEndpoint": format!("http://{}", self.garage.address(ADMIN)),
+            "s3ApiEndpoint": format!("http://{}", self.garage.address(S3)),
             "adminTokenSecretRef": {"name": "garage", "key": "token"}});
         self.plane.apply_all(&[
             build_namespace(NAMESPACE),

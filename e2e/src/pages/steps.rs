@@ -54,7 +54,8 @@ impl FinishedStep {
 
 /// Whether the next line belongs to this command: after `\` or `|`, and inside a here-document.
 fn is_unfinished(command: &str) -> bool {
-    command.ends_with(['\\', '|']) || command.contains("<<END") && !command.ends_with("\nEND")
+    let has_document = command.contains("<<END") || command.contains("<<'END'");
+    command.ends_with(['\\', '|']) || has_document && !command.ends_with("\nEND")
 }
 
 /// Splits a page into steps.

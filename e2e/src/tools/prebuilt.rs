@@ -1,10 +1,11 @@
-//! Fetches pinned programs from conda-forge into the cache of tools. How they are run does not belong here.
+//! Fetches pinned programs from conda-forge, PyPI and npm into the cache of tools. How they are run does not belong here.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde_json::Value;
+use sha2::{Digest as _, Sha256};
 
 use crate::base::env::{cache_folder, repository};
 use crate::base::error::{Error, IoContext, Result};
@@ -15,6 +16,12 @@ pub const GATEWAY_API: &str = "v1.6.3";
 
 /// The conda organisation's own library, for a machine without micromamba.
 const RATTLER: &str = "py-rattler==0.28.0";
+/// The S3 clients that the page on keys names, with all their dependencies. pip itself would compile psycopg2.
+const PYTHON_CLIENTS: &str = "boto3==1.44.5 awscli==1.46.2 barman==3.19.1 botocore==1.44.23 colorama==0.4.6 docutils==0.19 \
+                              jmespath==1.1.0 psycopg2-binary==2.9.13 pyasn1==0.6.5 python-dateutil==2.9.0.post0 PyYAML==6.0.5 \
+                              rsa==4.7.2 s3transfer==0.19.5 six==1.17.0 urllib3==2.8.1";
+/// A generator of sites.
+const VITEPRESS: &str = "vitepress@1.6.4";
 
 /// Whether the pinned packages run on this platform.
 pub(crate) const IS_SUPPORTED: bool = cfg!(all(target_os = "linux", target_arch = "x86_64"));
@@ -228,6 +235,40 @@ impl Prebuilt {
         command.args(["--override-channels", "--channel", "conda-forge", "--prefix"]);
         command.arg(prefix);
         Ok(command)
+    }
+
+    /// Returns a folder for `PYTHONPATH` with boto3, aws-cli 1 and barman. Their programs are in its `bin`.
+    ///
+    /// # Errors
+    /// When pip is missing or fails.
+    pub fn fetch_python_clients(&self) -> Result<PathBuf> {
+        let mut pip = sh::command("python3", ["-m", "pip", "install", "--quiet", "--no-deps"]);
+        pip.args(PYTHON_CLIENTS.split(' ')).arg("--target");
+        let pins = hex::encode(Sha256::digest(PYTHON_CLIENTS));
+        self.install_with(&format!("python-clients-{pins:.12}"), pip)
+    }
+
+    /// Returns a `node_modules` with VitePress.
+    ///
+    /// # Errors
+    /// When npm is missing or fails.
+    pub fn fetch_vitepress(&self) -> Result<PathBuf> {
+        let npm = sh::command(
+            "npm",
+            ["install", "--ignore-scripts", "--no-audit", VITEPRESS, "--prefix"],
+        );
+        Ok(self.install_with(VITEPRESS, npm)?.join("node_modules"))
+    }
+
+    /// Fills the folder `name` by a command that takes the folder as its last argument.
+    fn install_with(&self, name: &str, mut installer: Command) -> Result<PathBuf> {
+        self.provide(name, |folder| {
+            say(format!("fetching {name}"));
+            installer.arg(folder);
+            sh::run(installer)
+                .map(drop)
+                .map_err(|error| explain_download(name, &error))
+        })
     }
 
     /// Returns the folder with the standard CRDs of Gateway API.

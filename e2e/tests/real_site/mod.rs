@@ -1,5 +1,7 @@
 //! The manual's page on a real site, on the cluster of `cargo demo --keep`: Garage, Traefik, rclone and curl.
 
+mod clients;
+mod deploys;
 pub(crate) mod recipes;
 
 use std::net::SocketAddr;
@@ -17,8 +19,8 @@ use crate::prebuilt::Demo;
 const SEPARATOR: &str = "-- next step --";
 const RENAMES: usize = 50;
 
-fn read_page() -> Vec<Step> {
-    steps::parse(&std::fs::read_to_string(repository().join("docs/src/how-to/https-site.md")).unwrap())
+fn read_page(name: &str) -> Vec<Step> {
+    steps::parse(&std::fs::read_to_string(repository().join("docs/src/how-to").join(name)).unwrap())
 }
 
 /// Runs the steps in one shell, and checks what the page says that they print.
@@ -64,7 +66,7 @@ fn patch(demo: &Demo, spec: &Value) {
 #[ignore = "needs programs from conda-forge, and builds Garage"]
 fn the_page_leads_to_a_site_with_https_redirects_and_a_fallback() {
     let demo = Demo::keep("site", "--garage 2.5");
-    follow(&demo, &read_page());
+    follow(&demo, &read_page("https-site.md"));
     demo.expect(
         "translate --from-cluster",
         true,
@@ -78,7 +80,7 @@ fn the_page_leads_to_a_site_with_https_redirects_and_a_fallback() {
 fn garage_2_2_serves_the_site_without_its_rules_and_renames_show_no_other_page() {
     // Given the page's site on the demo's usual Garage, which keeps no rules
     let demo = Demo::keep("renames", "website");
-    let page = read_page();
+    let page = read_page("https-site.md");
     let rules = page
         .iter()
         .position(|step| step.mentions("routingRules"))

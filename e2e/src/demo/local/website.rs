@@ -10,7 +10,7 @@ use crate::base::error::Result;
 use crate::demo::site::{Site, Venue};
 use crate::demo::website::{Entrances, NAMESPACE, ROOT_DOMAIN};
 use crate::demo::{self, note, seconds, step};
-use crate::install::garage::{Garage, WEB};
+use crate::install::garage::{Garage, S3, WEB};
 use crate::install::traefik::{self, NAME};
 
 async fn start_garage(plane: &ControlPlane, program: &Path) -> Result<Garage> {
@@ -25,8 +25,9 @@ async fn start_garage(plane: &ControlPlane, program: &Path) -> Result<Garage> {
     let token = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"namespace": NAMESPACE, "name": "garage-admin-token"},
         "stringData": {"token": garage.token()}});
     plane.apply_all(&[build_namespace(NAMESPACE), range, token])?;
-    let spec =
-        json!({"clusterIP": "127.0.0.1", "ports": [{"name": "web", "port": garage.address(WEB).port()}]});
+    let ports = [("web", WEB), ("s3", S3)]
+        .map(|(name, port)| json!({"name": name, "port": garage.address(port).port()}));
+    let spec = json!({"clusterIP": "127.0.0.1", "ports": ports});
     let service = [build_service(NAMESPACE, "garage", &spec)];
     processes.wait_for("Garage's Service", || plane.apply_all(&service))?;
     Ok(garage)
@@ -78,11 +79,12 @@ pub(crate) async fn show(plane: &ControlPlane, garage: &Path, operator: &Path, k
     demo::website::story(&site, &garage, &entrances, keep).await?;
     plane.kubectl(&["config", "set-context", "--current", "--namespace", NAMESPACE])?;
     let variables = format!(
-        "export GATEWAY_CLASS={NAME} ADDRESS={} HTTP_PORT={} HTTPS_PORT={} WEB_PORT={}\n",
+        "export GATEWAY_CLASS={NAME} ADDRESS={} HTTP_PORT={} HTTPS_PORT={} WEB_PORT={} S3_HOST=localhost S3_PORT={}\n",
         address.ip(),
         address.port(),
         entry_points.https.port(),
         garage.address(WEB).port(),
+        garage.address(S3).port(),
     );
     plane.processes.write(VARIABLES, &variables)?;
     Ok(format!("http://{}:{}/", demo::website::HOST, address.port()))

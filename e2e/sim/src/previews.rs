@@ -88,6 +88,16 @@ fn find_succession(objects: &[Value], object: &Value) -> Option<i64> {
         .min()
 }
 
+/// Whether a living object of the same namespace has no bucket, and asks for the alias of this one.
+fn is_alias_wanted(objects: &[Value], object: &Value) -> bool {
+    objects.iter().any(|other| {
+        !is_deleted(other)
+            && other["status"]["bucketId"].is_null()
+            && other["spec"]["globalAlias"] == object["status"]["globalAlias"]
+            && other["metadata"]["namespace"] == object["metadata"]["namespace"]
+    })
+}
+
 /// Whether Garage created a bucket with this first alias for the object.
 fn has_created(object: &Value, origin: &str) -> bool {
     let text = |field: &str| object["metadata"][field].as_str().unwrap_or_default();
@@ -299,6 +309,7 @@ pub fn judge_end(world: &World) -> Judgement {
             let must_stay = bucket.is_some_and(|bucket| {
                 let is_emptied = asks_for_emptying(object)
                     && has_created(object, &site.find_origin(&bucket.id))
+                    && !is_alias_wanted(&objects, object)
                     && find_crd_deletion(&world.server).is_none();
                 bucket.objects > 0
                     && !is_emptied

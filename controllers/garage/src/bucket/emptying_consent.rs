@@ -36,6 +36,10 @@ enum Obstacle {
     )]
     Successor(String),
     #[error(
+        "GarageBucket {name} asks for this bucket's alias or for a similar id; give it spec.bucketId: {id} to pass the objects on, or delete it to destroy them"
+    )]
+    Lookalike { name: String, id: String },
+    #[error(
         "the CRD of GarageBucket is being deleted; set deletionPolicy: Retain, and adopt the bucket by its id when the CRD is back"
     )]
     CrdDeleted,
@@ -65,6 +69,9 @@ fn find_obstacle(bucket: &Bucket, caches: &Caches, rivals: &Rivals) -> Result<Op
         None
     } else if let Some(successor) = rivals.find_successor(bucket)? {
         Some(Obstacle::Successor(successor.to_string()))
+    } else if let Some(name) = rivals.find_lookalike(bucket) {
+        let id = recorded_id(bucket).unwrap_or_default().to_owned();
+        Some(Obstacle::Lookalike { name, id })
     } else {
         match caches.is_bucket_crd_deleted()? {
             Some(is_deleted) => is_deleted.then_some(Obstacle::CrdDeleted),
@@ -78,8 +85,19 @@ pub(super) fn may_empty(bucket: &Bucket, caches: &Caches, rivals: &Rivals) -> Re
     Ok(is_requested(bucket) && find_obstacle(bucket, caches, rivals)?.is_none())
 }
 
-/// Says in the condition and in a Warning that the field has no effect. The bucket stays ready.
+/// Says in the condition and in a Warning that the field has no effect, or that a successor lacks the protection.
 pub(super) fn note_obstacle(mut report: Report, bucket: &Bucket, caches: &Caches, rivals: &Rivals) -> Report {
+    if let Ok(Some(successor)) = rivals.find_successor(bucket)
+        && successor.is_unprotected()
+        && let Some(ready) = report.conditions.first_mut()
+    {
+        let message = format!(
+            "GarageBucket {successor} names this bucket and would publish its private website, also after deletionPolicy: Retain; \
+             give it the same protection, or set its spec.websiteExposure.private: false"
+        );
+        ready.message = format!("{message}. {}", ready.message);
+        return report.note(true, "SuccessorUnprotected", message);
+    }
     if is_requested(bucket)
         && let Some(ready) = report.conditions.first_mut()
         && let Ok(Some(obstacle)) = find_obstacle(bucket, caches, rivals)

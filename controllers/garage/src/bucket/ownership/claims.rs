@@ -149,7 +149,12 @@ impl Claims {
             }
         };
         Box::new(move |change| match change {
-            Change::Applied { old: Some(old), new } if has_same_claim(old, new) => {}
+            Change::Applied { old: Some(old), new } if has_same_claim(old, new) => {
+                // A corrected spec can turn a successor into an heir.
+                if recorded_id(new).is_none() && old.metadata.generation != new.metadata.generation {
+                    wake(&claims, new);
+                }
+            }
             Change::Applied { old, new } => {
                 claims.replace(old.as_ref().unwrap_or(new), Some(new));
                 if let Some(old) = old {

@@ -28,7 +28,7 @@ use crate::{
 #[derive(Clone)]
 pub(crate) struct Rivals {
     pub(super) facts: Arc<dyn Facts>,
-    buckets: Handle<Bucket>,
+    pub(super) buckets: Handle<Bucket>,
     claims: Claims,
     cluster_domain: Arc<str>,
 }

@@ -337,6 +337,7 @@ const EVENT_STEPS: &[StepRow] = &[
     ("DeletionHeld", "", Patch(RETAIN), "Let the operator see the GarageCluster, or keep the bucket with spec.deletionPolicy: Retain."),
     ("SiteOffline", "", Symptom, "To bring the website back, follow the steps of the message."),
     ("EmptyingAnnounced", "", Symptom, "To keep the objects, set spec.deletionPolicy: Retain on the GarageBucket that the message names."),
+    ("SuccessorUnprotected", "", Symptom, "Give the GarageBucket that the message names the same protection."),
     ("BucketInherited", "", Symptom, "Look at the GarageBucket that the message names."),
     ("EmptyOnDeleteIgnored", "", Plain, "Follow the message, or remove spec.emptyOnDelete."),
     ("UnknownField", "", Edit, "Correct or remove the field that the message names."),

@@ -33,6 +33,11 @@ fn claim_through(story: &Story, namespace: &str, address: &str, id: &BucketId) {
     put(&story.server, journal);
 }
 
+fn correct_journal(story: &Story, spec: &Value) {
+    let change = json!({"spec": spec});
+    story.server.edit("GarageBucket", "web", "journal", change);
+}
+
 fn give_token(story: &Story, namespace: &str) {
     let mut secret = token(TOKEN);
     secret["metadata"]["namespace"] = json!(namespace);
@@ -158,5 +163,68 @@ async fn a_successor_with_a_slip_keeps_the_pages_until_it_is_deleted() {
         assert_held(&world, &mut story, "GarageBucket web/journal names this bucket").await;
         story.server.delete("GarageBucket", "web", "journal");
         assert_nothing_left(&world, &story, &id).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_rename_with_a_missing_or_mistyped_id_keeps_the_pages_until_it_is_corrected() {
+    let slips: [fn(&str) -> Value; 6] = [
+        |id| json!({"bucketId": id[..16]}),
+        |id| json!({"bucketId": id.to_uppercase()}),
+        |id| json!({"bucketId": format!("{}0", &id[1..])}),
+        |_| json!({"globalAlias": "blog", "bucketId": "ab".repeat(32)}),
+        |id| json!({"globalAlias": "blog", "bucketID": id}),
+        |_| json!({"globalAlias": "blog"}),
+    ];
+    for slip in slips {
+        let (world, mut story, id) = begin(preview()).await;
+        let mut journal = blog_with(slip(id.as_str()));
+        journal["metadata"]["name"] = json!("journal");
+        put(&story.server, journal);
+        delete(&story);
+        assert_held(&world, &mut story, &format!("give it spec.bucketId: {id}")).await;
+        correct_journal(&story, &json!({"bucketId": id.as_str()}));
+        assert_inherited(&world, &mut story, "web").await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_strangers_wish_for_the_alias_and_an_unrelated_neighbour_delay_nothing() {
+    for (namespace, alias) in [(TENANT, "blog"), ("web", "journal")] {
+        let (world, story, id) = begin(preview()).await;
+        let mut journal = build_journal(namespace, &BucketId::parse(&"ab".repeat(32)).unwrap());
+        journal["spec"]["globalAlias"] = json!(alias);
+        put(&story.server, journal);
+        delete(&story);
+        assert_nothing_left(&world, &story, &id).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_private_site_passes_only_to_an_object_that_protects_it_or_opens_it_on_purpose() {
+    let mut options = flags();
+    options.enable_gateway_api = true;
+    let open = build_site("web", None, "Delete")["spec"]["websiteExposure"].take();
+    let (mut login, mut filtered, mut opened) = (open.clone(), open.clone(), open);
+    login["private"] = json!(true);
+    login["backendRef"] = json!({"name": "login", "port": 4180});
+    filtered["gateway"]["filters"] = json!([{"type": "ExtensionRef",
+        "extensionRef": {"group": "traefik.io", "kind": "Middleware", "name": "login"}}]);
+    opened["private"] = json!(false);
+    for (old, corrected) in [(&login, &login), (&filtered, &filtered), (&login, &opened)] {
+        for is_emptied in [true, false] {
+            let (world, mut story, id) = begin(blog_with(
+                json!({"emptyOnDelete": is_emptied, "websiteExposure": old}),
+            ))
+            .await;
+            story.restart(&options).await;
+            put(&story.server, build_journal("web", &id));
+            delete(&story);
+            assert_untouched(&world, &mut story).await;
+            assert!(ready(&story).contains("web/journal names this bucket and would publish"));
+            assert_eq!(story.server.get("HTTPRoute", "web", "journal-website"), None);
+            correct_journal(&story, &json!({"websiteExposure": corrected}));
+            assert_inherited(&world, &mut story, "web").await;
+        }
     }
 }

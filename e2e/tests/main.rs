@@ -19,6 +19,7 @@ mod contract;
 mod diagnose;
 mod disturbed;
 mod exposure;
+mod field_slips;
 mod garage_chart;
 mod garage_nodes;
 mod garage_operator;

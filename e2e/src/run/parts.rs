@@ -176,6 +176,8 @@ pub(super) static PARTS: [SuitePart; 20] = [
     ]) },
     SuitePart { name: "mistakes", about: "the table of mistakes under traffic, on the stand-in for Tyk", members: Members::Rows(&[
         scenarios("mistakes::each").with(&[(VERSION_VARIABLE, "1.34"), ("E2E_GARAGE", "2.2")]),
+        scenarios("field_slips::no_slip").with(&[(VERSION_VARIABLE, "1.34"), ("E2E_GARAGE", "2.2"), ("E2E_SLIP_STEP", "17")]),
+        scenarios("field_slips::each_slip").with(&[(VERSION_VARIABLE, "1.34"), ("E2E_GARAGE", "2.2"), ("E2E_SLIP_STEP", "17")]),
     ]) },
     SuitePart { name: "smoke", about: "the chart, a website, a managed Gateway and the upgrade records on kind", members: Members::Rows(&[
         scenarios("upgrade::").with(PREBUILT_GARAGE),
@@ -221,6 +223,8 @@ pub(super) static PARTS: [SuitePart; 20] = [
         scenarios("chart::combinations"),
         scenarios("chart::life"),
         scenarios("chart::admission chart::pipelines chart::tyk chart::keys"),
+        scenarios("field_slips::no_slip").with(&[(VERSION_VARIABLE, "1.34"), ("E2E_GARAGE", "2.2")]).busy(),
+        scenarios("field_slips::each_slip").with(&[(VERSION_VARIABLE, "1.34"), ("E2E_GARAGE", "2.2")]).busy(),
         scenarios("chart::rollback").with(&[(VERSION_VARIABLE, "1.34")]),
     ]) },
     SuitePart { name: "neighbours", about: "Helm's wait, Argo CD and cert-manager, on a control plane without Pods", members: Members::Rows(&[

@@ -17,7 +17,7 @@ const PAGE: &str = "<h1>page</h1>";
 /// The body of an answer with the status 200, or what came instead.
 type Visit = Result<String, String>;
 
-pub(super) struct Client<'a> {
+pub(crate) struct Client<'a> {
     venue: &'a Venue,
     site: Manifests<'a>,
     /// Where the client has last found the gateway.
@@ -59,7 +59,7 @@ fn prepare_https(venue: &Venue, host: &str) -> reqwest::ClientBuilder {
 }
 
 impl<'a> Client<'a> {
-    pub(super) fn new(venue: &'a Venue, site: Manifests<'a>) -> Self {
+    pub(crate) fn new(venue: &'a Venue, site: Manifests<'a>) -> Self {
         let own = &venue.around.certificate;
         let pem = own.cert.pem() + &own.signing_key.serialize_pem();
         let identity = reqwest::Identity::from_pem(pem.as_bytes()).unwrap();
@@ -97,7 +97,7 @@ impl<'a> Client<'a> {
     }
 
     /// Looks up what a new client would: the address of a managed Gateway, and the S3 key, with which it uploads the page.
-    pub(super) async fn refresh(&self, site: &Manifests<'_>) -> Result<()> {
+    pub(crate) async fn refresh(&self, site: &Manifests<'_>) -> Result<()> {
         if site.setup.is_managed() {
             let service = self
                 .venue
@@ -183,7 +183,7 @@ impl<'a> Client<'a> {
     }
 
     /// Succeeds if the client with the key is served, and so is the visitor of a website.
-    pub(super) async fn visit(&self) -> Result<(), String> {
+    pub(crate) async fn visit(&self) -> Result<(), String> {
         if self.site.setup == Setup::Anonymous {
             let answer = self
                 .ask_gateway(&self.stranger, "POST", "/test.Login/Ping", None)
@@ -200,7 +200,7 @@ impl<'a> Client<'a> {
     }
 
     /// Whether a client without a key or certificate gets what needs one.
-    pub(super) async fn is_open(&self) -> bool {
+    pub(crate) async fn is_open(&self) -> bool {
         if self.site.is_website() {
             let is_private = self.site.setup.is_private();
             return (is_private && self.ask_gateway(&self.stranger, "GET", "/", None).await.is_ok())

@@ -11,13 +11,13 @@ const GATEWAY_GROUP: &str = "gateway.networking.k8s.io";
 const GATEWAY_API: &str = "gateway.networking.k8s.io/v1";
 const TYK_API: &str = "tyk.tyk.io/v1alpha1";
 const GARAGE_API: &str = "garage.rajsingh.info/v1beta1";
-pub(super) const DOMAIN: &str = ".mistakes.test";
+pub(crate) const DOMAIN: &str = ".mistakes.test";
 /// The name of the installation whose class all others without a Tyk of their own use.
-pub(super) const SHARED: &str = "shared";
+pub(crate) const SHARED: &str = "shared";
 
 /// The shape of an installation. Each route demands a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Setup {
+pub(crate) enum Setup {
     /// A filter protects one path, and `/` is open.
     Filter,
     /// A definition protects the route, which demands that.
@@ -52,29 +52,29 @@ pub(super) enum Setup {
 }
 
 impl Setup {
-    pub(super) fn has_login(self) -> bool {
+    pub(crate) fn has_login(self) -> bool {
         matches!(self, Self::Login | Self::LoginWebsite | Self::LoginIngress)
     }
 
-    pub(super) fn is_private(self) -> bool {
+    pub(crate) fn is_private(self) -> bool {
         self == Self::PrivateWebsite || self.has_login()
     }
 
-    pub(super) fn is_ingress(self) -> bool {
+    pub(crate) fn is_ingress(self) -> bool {
         matches!(self, Self::Ingress | Self::LoginIngress)
     }
 
-    pub(super) fn is_managed(self) -> bool {
+    pub(crate) fn is_managed(self) -> bool {
         matches!(self, Self::Managed | Self::BackendTls | Self::ClientCertificates)
     }
 
-    pub(super) fn is_https(self) -> bool {
+    pub(crate) fn is_https(self) -> bool {
         matches!(self, Self::Https | Self::ClientCertificates)
     }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Piece {
+pub(crate) enum Piece {
     Credential,
     Entrance,
     Context,
@@ -112,42 +112,42 @@ pub(super) enum Piece {
     WebsiteIngress,
 }
 
-pub(super) const PLATFORM: [Piece; 4] = [Piece::Credential, Piece::Entrance, Piece::Context, Piece::Class];
+pub(crate) const PLATFORM: [Piece; 4] = [Piece::Credential, Piece::Entrance, Piece::Context, Piece::Class];
 
 /// What the manifests need to know about the cluster.
-pub(super) struct Surroundings {
+pub(crate) struct Surroundings {
     /// The namespaces of the application team and of the platform team.
-    pub(super) apps: String,
-    pub(super) platform: String,
+    pub(crate) apps: String,
+    pub(crate) platform: String,
     /// The specs of the Services that lead to the application and to Garage's web port.
-    pub(super) application: Value,
-    pub(super) web: Value,
+    pub(crate) application: Value,
+    pub(crate) web: Value,
     /// The logins behind Tyk and behind Traefik; empty with Pods.
-    pub(super) logins: Vec<std::net::SocketAddr>,
-    pub(super) admin_url: String,
-    pub(super) admin_token: String,
+    pub(crate) logins: Vec<std::net::SocketAddr>,
+    pub(crate) admin_url: String,
+    pub(crate) admin_token: String,
     /// `spec.managed` with the images; null without Pods.
-    pub(super) managed: Value,
+    pub(crate) managed: Value,
     /// The certificate of each HTTPS listener. Clients show it too.
-    pub(super) certificate: rcgen::CertifiedKey<rcgen::KeyPair>,
+    pub(crate) certificate: rcgen::CertifiedKey<rcgen::KeyPair>,
     /// The application's certificate, as PEM.
-    pub(super) backend_certificate: String,
+    pub(crate) backend_certificate: String,
 }
 
 #[derive(Clone)]
-pub(super) struct Manifests<'a> {
-    pub(super) around: &'a Surroundings,
-    pub(super) tyk: &'a TykEndpoints,
-    pub(super) name: &'static str,
-    pub(super) setup: Setup,
-    pub(super) subject: Piece,
+pub(crate) struct Manifests<'a> {
+    pub(crate) around: &'a Surroundings,
+    pub(crate) tyk: &'a TykEndpoints,
+    pub(crate) name: &'static str,
+    pub(crate) setup: Setup,
+    pub(crate) subject: Piece,
     /// The suffix of the subject's name in a field that holds one name, and the suffixes in a list of names.
-    pub(super) suffix: &'static str,
-    pub(super) listed: &'static [&'static str],
+    pub(crate) suffix: &'static str,
+    pub(crate) listed: &'static [&'static str],
 }
 
 /// Applies a JSON merge patch without nulls.
-pub(super) fn merge(object: &mut Value, patch: &Value) {
+pub(crate) fn merge(object: &mut Value, patch: &Value) {
     match patch
         .as_object()
         .filter(|fields| !fields.is_empty() || object.is_object())
@@ -160,23 +160,23 @@ pub(super) fn merge(object: &mut Value, patch: &Value) {
 }
 
 impl Manifests<'_> {
-    pub(super) fn host(&self) -> String {
+    pub(crate) fn host(&self) -> String {
         format!("{}-site{DOMAIN}", self.name)
     }
 
-    pub(super) fn alias(&self) -> String {
+    pub(crate) fn alias(&self) -> String {
         format!("{}-site", self.name)
     }
 
     /// The value of the client's key for Tyk, or its password for a login.
-    pub(super) fn key(&self) -> String {
+    pub(crate) fn key(&self) -> String {
         if self.setup.has_login() {
             return AUTHORIZATION.to_owned();
         }
         hex::encode(Sha256::digest(self.name))
     }
 
-    pub(super) fn is_website(&self) -> bool {
+    pub(crate) fn is_website(&self) -> bool {
         matches!(
             self.setup,
             Setup::Website
@@ -188,7 +188,7 @@ impl Manifests<'_> {
     }
 
     /// Lists the objects that the user applies.
-    pub(super) fn list_pieces(&self) -> Vec<Piece> {
+    pub(crate) fn list_pieces(&self) -> Vec<Piece> {
         use Piece::*;
         let (edge, clients) = ([Gateway, Backend, Grant], [Route, Policy, Value, Session]);
         let garage = [Token, Cluster, Bucket, GarageKey];
@@ -224,7 +224,7 @@ impl Manifests<'_> {
         format!("{owner}-{piece:?}{suffix}").to_lowercase()
     }
 
-    pub(super) fn name(&self, piece: Piece) -> String {
+    pub(crate) fn name(&self, piece: Piece) -> String {
         match piece {
             Piece::PlaneDeployment | Piece::PlaneService | Piece::PlaneSecret => {
                 self.name(Piece::Gateway) + "-tyk"
@@ -285,7 +285,7 @@ impl Manifests<'_> {
     }
 
     /// Builds a manifest. That of a generated object has only its kind and name.
-    pub(super) fn build(&self, piece: Piece) -> Value {
+    pub(crate) fn build(&self, piece: Piece) -> Value {
         let mut object = self.build_without_login(piece);
         if self.setup == Setup::Generated && piece == Piece::Definition {
             object["spec"]["openAPI"] = json!({});
@@ -297,7 +297,7 @@ impl Manifests<'_> {
     }
 
     /// Builds the manifest from before the installation had a login. It leads straight to Garage or to the application.
-    pub(super) fn build_without_login(&self, piece: Piece) -> Value {
+    pub(crate) fn build_without_login(&self, piece: Piece) -> Value {
         use Piece::*;
         let (api, kind) = self.describe(piece);
         let mut object = json!({"apiVersion": api, "kind": kind, "metadata": {"name": self.name(piece)}});

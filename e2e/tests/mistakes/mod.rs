@@ -4,12 +4,12 @@
 //!     MISTAKES_ROWS=route,policy cargo e2e test mistakes
 //!     UPDATE_DOCS=1 cargo e2e test mistakes the_manual
 
-mod client;
+pub(crate) mod client;
 mod logins;
-mod manifests;
+pub(crate) mod manifests;
 mod play;
 mod table;
-mod venue;
+pub(crate) mod venue;
 
 use futures::stream::{self, StreamExt as _};
 use routewright_e2e::base::env::repository;

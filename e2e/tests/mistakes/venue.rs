@@ -26,20 +26,20 @@ use super::logins;
 use super::manifests::{DOMAIN, Manifests, Piece, SHARED, Surroundings};
 
 /// The application's answer: one empty message of gRPC.
-pub(super) const ANSWER: &str = "\0\0\0\0\0";
+pub(crate) const ANSWER: &str = "\0\0\0\0\0";
 
 /// The deadline for everything that must happen.
-pub(super) const LIMIT: Duration = Duration::from_secs(120);
+pub(crate) const LIMIT: Duration = Duration::from_secs(120);
 
-pub(super) struct Venue {
-    pub(super) cluster: &'static Cluster,
-    pub(super) around: Surroundings,
-    pub(super) garage: Garage,
-    pub(super) traefik: SocketAddr,
+pub(crate) struct Venue {
+    pub(crate) cluster: &'static Cluster,
+    pub(crate) around: Surroundings,
+    pub(crate) garage: Garage,
+    pub(crate) traefik: SocketAddr,
     _operator: Operator,
     _logins: Vec<LoginProxy>,
     /// How many edits of the sentinel Tyk has confirmed.
-    pub(super) beats: Cell<usize>,
+    pub(crate) beats: Cell<usize>,
     apps: Stage,
     platform: Stage,
     namespaces: RefCell<Vec<Namespace<'static>>>,
@@ -66,7 +66,7 @@ fn build_service(selector: Value, port: u16) -> Value {
 }
 
 /// Whether no part of a status is about an earlier generation.
-pub(super) fn is_observed(status: &Value, generation: &Value) -> bool {
+pub(crate) fn is_observed(status: &Value, generation: &Value) -> bool {
     match status {
         Value::Object(fields) => {
             fields
@@ -84,7 +84,7 @@ fn find_tyk() -> Result<Which> {
 }
 
 impl Venue {
-    pub(super) async fn open(s: &Scenario) -> Result<Self> {
+    pub(crate) async fn open(s: &Scenario) -> Result<Self> {
         let cluster = s.cluster;
         cluster.require_disposable()?;
         let platform = cluster.namespace("platform").await?;
@@ -161,7 +161,7 @@ impl Venue {
         Ok(venue)
     }
 
-    pub(super) fn has_pods(&self) -> bool {
+    pub(crate) fn has_pods(&self) -> bool {
         self.cluster.control_plane().is_none()
     }
 
@@ -189,7 +189,7 @@ impl Venue {
         Ok(())
     }
 
-    pub(super) async fn start_tyk(&self) -> Result<TykEndpoints> {
+    pub(crate) async fn start_tyk(&self) -> Result<TykEndpoints> {
         let cluster = self.cluster;
         if let Some(plane) = cluster.control_plane() {
             return tyk_local::start(plane);
@@ -211,7 +211,7 @@ impl Venue {
     }
 
     /// Moves the path of a route again and again, and counts the moves that its status confirms. Ends only with an error.
-    pub(super) async fn move_sentinel(&self, site: &Manifests<'_>) -> Result<()> {
+    pub(crate) async fn move_sentinel(&self, site: &Manifests<'_>) -> Result<()> {
         self.apply(&site.build(Piece::Gateway)).await?;
         let mut route = site.build(Piece::Route);
         loop {
@@ -231,7 +231,7 @@ impl Venue {
     }
 
     /// Returns the stage of an object's namespace.
-    pub(super) fn find_stage(&self, object: &Value) -> &Stage {
+    pub(crate) fn find_stage(&self, object: &Value) -> &Stage {
         if object["metadata"]["namespace"] == self.around.platform {
             &self.platform
         } else {
@@ -240,21 +240,21 @@ impl Venue {
     }
 
     /// Reads the live object for a manifest.
-    pub(super) async fn read(&self, object: &Value) -> Result<Option<Value>> {
+    pub(crate) async fn read(&self, object: &Value) -> Result<Option<Value>> {
         let (kind, name) = identify(object);
         self.find_stage(object).get(kind, name).await
     }
 
-    pub(super) async fn apply(&self, object: &Value) -> Result<()> {
+    pub(crate) async fn apply(&self, object: &Value) -> Result<()> {
         self.find_stage(object).apply(object.clone()).await.map(drop)
     }
 
-    pub(super) async fn delete(&self, object: &Value) -> Result<()> {
+    pub(crate) async fn delete(&self, object: &Value) -> Result<()> {
         let (kind, name) = identify(object);
         self.find_stage(object).delete(kind, name).await
     }
 
-    pub(super) async fn patch(&self, object: &Value, patch: &Value) -> Result<()> {
+    pub(crate) async fn patch(&self, object: &Value, patch: &Value) -> Result<()> {
         let (kind, name) = identify(object);
         self.find_stage(object)
             .merge(kind, name, patch.clone())
@@ -263,7 +263,7 @@ impl Venue {
     }
 }
 
-pub(super) fn identify(object: &Value) -> (&str, &str) {
+pub(crate) fn identify(object: &Value) -> (&str, &str) {
     (
         object["kind"].as_str().unwrap(),
         object["metadata"]["name"].as_str().unwrap(),

@@ -121,7 +121,7 @@ fn a_definition_is_not_accepted_while_tyk_refuses_its_document() {
     on_each_tyk(&json!({}), |site| {
         serve(site, &["zoo"]);
         let mut refused = yaml(ZOO);
-        refused["openapi"] = json!("latest");
+        refused["colour"] = json!("blue");
         for (text, wanted) in [
             (
                 refused.to_string(),

@@ -403,8 +403,8 @@ fn a_first_definition_that_tyk_refuses_closes_its_route() {
         site.add_rules("shop", build_rules(&["/"]));
         site.await_condition("shop", "Accepted", "Accepted");
         let mut document = yaml(KEYS);
-        // Only Tyk checks that an operation has `responses`.
-        document["paths"] = yaml("{/orders: {get: {}}}");
+        // Only Tyk refuses an unknown key at the root.
+        document["colour"] = json!("blue");
         site.server.create(build_config_map("shop/own", &document));
         site.server
             .create(build_definition("shop/own", "HTTPRoute", "shop"));
@@ -430,7 +430,7 @@ fn an_edit_that_is_invalid_or_that_tyk_refuses_keeps_the_last_good_documents() {
         site.add_rules("shop", build_rules(&["/"]));
         site.await_anonymous("/", 401);
         let mut refused = yaml(KEYS);
-        refused["paths"] = yaml("{/orders: {get: {}}}");
+        refused["colour"] = json!("blue");
         for (text, reason) in [
             ("{".to_owned(), "BaseDocumentInvalid"),
             (refused.to_string(), "TranslationFailed"),

@@ -61,6 +61,8 @@ enum Limit {
 
 const VALIDATED_BODIES: &str = "Tyk needs up to 40 times the size of a body to validate it, so a large one can end a Pod (give \
     the document a requestSizeLimit, or the Gateway a small maxRequestBytes)";
+const UNASKED_CERTIFICATES: &str =
+    "Tyk asks no client for the definition's clientCertificates (disable all extensions)";
 const CACHE_OFF: &str = "the definition's cache is off for a wildcard and without a hostname, because Tyk would give one host's \
     answer to another (name each host in the route)";
 const SHARED_CACHE: &str = "clients with one address and the same credentials, or none, share cached answers with their \
@@ -142,9 +144,7 @@ impl Limit {
                 "on {path}, an operation that the definition blocks gets 404, not 403 (match every method)"
             ),
             Self::Batches => "the definition's batchProcessing has no effect (disable all extensions)",
-            Self::ClientCertificates => {
-                "Tyk asks no client for the definition's clientCertificates (disable all extensions)"
-            }
+            Self::ClientCertificates => UNASKED_CERTIFICATES,
             Self::ValidatedBodies => VALIDATED_BODIES,
             Self::CacheOff => CACHE_OFF,
             Self::SharedCache => SHARED_CACHE,

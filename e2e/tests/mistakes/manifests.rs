@@ -288,7 +288,7 @@ impl Manifests<'_> {
     pub(crate) fn build(&self, piece: Piece) -> Value {
         let mut object = self.build_without_login(piece);
         if self.setup == Setup::Generated && piece == Piece::Definition {
-            object["spec"]["openAPI"] = json!({});
+            object["spec"]["openAPI"] = json!({"validateRequests": true});
         }
         if self.setup.has_login() {
             self.add_login(piece, &mut object);

@@ -9,9 +9,11 @@ use routewright_crds::{
 use serde_json::Value;
 
 const PROTECTION: [&str; 4] = ["private", "backendRef", "filters", "extensionRef"];
-/// Parts of the names that a user may guess for a limit on the visitors.
-const HINTS: [&str; 9] = [
-    "auth", "backend", "class", "filter", "login", "password", "private", "protect", "public",
+/// Parts of the names that a user may guess for a limit on the visitors. A dot or a slash marks a misplaced annotation.
+#[rustfmt::skip]
+const HINTS: [&str; 14] = [
+    "annotation", "auth", "backend", "class", "filter", "login", "password", "private", "protect", "public", "service", "visib",
+    ".", "/",
 ];
 const RETENTION: [&str; 3] = ["deletionPolicy", "emptyOnDelete", "retain"];
 
@@ -50,9 +52,10 @@ pub(super) fn describe_retention_slips(spec: &Value) -> Option<String> {
 /// name may belong to a newer CRD.
 fn is_slip_in_exposure(field: WrittenField<'_>) -> bool {
     let name = field.name.to_lowercase();
-    field.parent.starts_with("spec.websiteExposure")
-        && (HINTS.iter().any(|hint| name.contains(hint))
-            || KNOWN
-                .find_below("websiteExposure")
-                .is_some_and(|known| known.resembles(&name)))
+    let has_hint = HINTS.iter().any(|hint| name.contains(hint));
+    if !field.parent.starts_with("spec.websiteExposure") {
+        return has_hint && field.parent == "spec";
+    }
+    let exposure = KNOWN.find_below("websiteExposure");
+    has_hint || exposure.is_some_and(|known| known.resembles(&name))
 }

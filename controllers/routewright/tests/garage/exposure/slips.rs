@@ -11,6 +11,15 @@ fn list_slips() -> Vec<(Value, &'static str, Value)> {
     let filters = json!([{"type": "ExtensionRef", "extensionRef": {"group": "a.example", "kind": "Login", "name": "staff"}}]);
     vec![
         (by_ingress(), "spec.private", json!(true)),
+        (by_ingress(), "spec.auth", json!(true)),
+        (by_ingress(), "spec.annotations", json!({"sso": "on"})),
+        (by_ingress(), "spec.websiteExposure.visibility", json!("private")),
+        (by_ingress(), "spec.websiteExposure.service", login.clone()),
+        (
+            by_ingress(),
+            "spec.websiteExposure.ingress.proxy/sso",
+            json!("on"),
+        ),
         (by_ingress(), "spec.isPrivate", json!(true)),
         (by_ingress(), "spec.backendRef", login.clone()),
         (by_ingress(), "spec.website.private", json!(true)),

@@ -95,6 +95,7 @@ where
                 tracing::Span::current().record("condition.reason", reason);
             }
             let outcome = report.outcome.clone();
+            let cause = report.describe_failure().map(Box::<str>::from);
             let paced = failure.is_none();
             // However the run ended, the status write must use the version that the run's own patches produced.
             let patched = patches.latest();
@@ -103,6 +104,10 @@ where
                 .await?;
             if reported.is_rewrite {
                 shared.rewrites.inc();
+            }
+            // The retry layer records the message of an error.
+            if let Some(cause) = cause.filter(|_| failure.is_none()) {
+                tracing::Span::current().record("error.message", &*cause);
             }
             match failure {
                 Some(error) => Err(error),

@@ -43,6 +43,7 @@ where
             "object.uid" = meta.uid.as_deref().unwrap_or_default(),
             generation = meta.generation.unwrap_or_default(),
             attempt = Empty, outcome = Empty, "condition.reason" = Empty, "error.class" = Empty, "otel.status_code" = Empty,
+            "error.message" = Empty,
         );
         let inner = span.in_scope(|| inner.call(request));
         TraceFuture { inner, span }

@@ -124,27 +124,43 @@ fn describe_transition(transition: &Transition) -> String {
     }
 }
 
-pub(super) fn log_transition(target: Target<'_>, entry: Option<(&str, &str)>, transition: &Transition) {
+pub(super) fn log_transition(
+    target: Target<'_>,
+    entry: Option<(&str, &str)>,
+    transition: &Transition,
+    is_warning: bool,
+) {
     let (field, entry) = entry.unzip();
-    tracing::info!(
-        kind = target.kind.kind,
-        namespace = target.namespace,
-        name = target.name,
-        field,
-        entry,
-        condition = transition.type_,
-        status = transition.status.as_deref().unwrap_or("removed"),
-        reason = transition.reason,
-        "{}",
-        describe_transition(transition)
-    );
+    // The level of a log call must be a constant.
+    macro_rules! log {
+        ($level:ident) => {
+            tracing::$level!(
+                kind = target.kind.kind,
+                namespace = target.namespace,
+                name = target.name,
+                field,
+                entry,
+                condition = transition.type_,
+                status = transition.status.as_deref().unwrap_or("removed"),
+                reason = transition.reason,
+                "{}",
+                describe_transition(transition)
+            )
+        };
+    }
+    if is_warning { log!(warn) } else { log!(info) }
 }
 
 /// A condition that is not true is a warning, unless the controller only waits for an outside change.
+pub(super) fn is_warning(transition: &Transition, report: &Report) -> bool {
+    transition.type_ != RECONCILING
+        && !matches!(report.outcome, Outcome::Waiting { .. })
+        && transition.status.as_ref().is_some_and(|status| status != "True")
+}
+
 pub(super) fn transition_notes(change: &StatusChange, report: &Report) -> Vec<Note> {
-    let waiting = matches!(report.outcome, Outcome::Waiting { .. });
     let to_note = |t: &Transition| Note {
-        warning: !waiting && t.status.as_ref().is_some_and(|status| status != "True"),
+        warning: is_warning(t, report),
         reason: match t.status {
             Some(_) => t.reason.clone().into(),
             None => format!("{}Removed", t.type_).into(),

@@ -106,6 +106,24 @@ impl Report {
             .map(|condition| condition.reason)
     }
 
+    /// Returns the cause of [`Outcome::Failed`]: the message of the first condition that is not True, or else of a warning.
+    pub(crate) fn describe_failure(&self) -> Option<&str> {
+        if !matches!(self.outcome, Outcome::Failed { .. }) {
+            return None;
+        }
+        let entries = self.lists().flat_map(|(_, list)| &list.entries);
+        let conditions = self
+            .conditions
+            .iter()
+            .chain(entries.flat_map(|entry| &entry.conditions));
+        let faults = conditions.filter(|condition| condition.status != ConditionStatus::True);
+        let warnings = self.notes.iter().filter(|note| note.warning);
+        faults
+            .map(|condition| condition.message.as_str())
+            .chain(warnings.map(|note| note.message.as_str()))
+            .find(|message| !message.is_empty())
+    }
+
     /// Creates a report that leaves the status as it is.
     pub fn untouched(outcome: Outcome) -> Self {
         Self {

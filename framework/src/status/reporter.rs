@@ -14,7 +14,7 @@ use super::{
     contract::{StatusContract, StatusMode},
     leftovers::{find_leftovers, is_obsolete},
     memory::StatusMemory,
-    notes::{Publisher, log_transition, transition_notes},
+    notes::{Publisher, is_warning, log_transition, transition_notes},
     overwrites::{PendingReport, WrittenStatus, hash_conditions, hash_parts, keep_own, strip_times},
     undeclared::{RefusedPaths, omit_paths},
     writer::{KubeStatusWriter, StatusAnswer, StatusError, StatusWriter},
@@ -349,7 +349,7 @@ impl StatusWrite<'_> {
             .record_write(id, pending, self.result.is_rewrite, written, Instant::now());
         memory.record_write(id, (&self.version, &version), status);
         for transition in &change.transitions {
-            log_transition(self.target, None, transition);
+            log_transition(self.target, None, transition, is_warning(transition, report));
         }
         if self.result.is_rewrite {
             tracing::info!(
@@ -361,7 +361,7 @@ impl StatusWrite<'_> {
             return Ok(());
         }
         for t in &change.entry_transitions {
-            log_transition(self.target, Some((t.field, &t.entry)), &t.condition);
+            log_transition(self.target, Some((t.field, &t.entry)), &t.condition, false);
         }
         Ok(())
     }

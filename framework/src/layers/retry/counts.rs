@@ -78,6 +78,7 @@ impl FailureCounts {
                     tracing::info!(error = %error, "the cause of the error: {detail}");
                 }
                 tracing::debug!(class = error.class.label(), retry = ?retry, error = %error, "reconcile failed");
+                tracing::Span::current().record("error.message", error.message.as_str());
                 Outcome::Failed {
                     class: error.class,
                     retry,

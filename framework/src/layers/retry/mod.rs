@@ -45,7 +45,7 @@ where
             request.attempt = entry.failures;
             request.failing_since = Some(entry.since);
         }
-        tracing::Span::current().record("attempt", request.attempt);
+        tracing::Span::current().record("attempt", i64::from(request.attempt));
         let attempt = (self.0.clone(), Arc::clone(&request.object), Instant::now());
         Either::Right(Then::new(
             inner.call(request),

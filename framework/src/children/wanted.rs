@@ -259,7 +259,7 @@ impl WantedChild<'_> {
 
     /// Brings a child back into the cache without touching its content.
     async fn restore_labels(&self, live: &Child) -> Result<(), WriteError> {
-        let Some(operations) = build_label_patch(self.desired, live) else {
+        let Some(operations) = build_label_patch(&self.desired.labels, live) else {
             return Ok(());
         };
         let (target, writer) = (target(self.key), &self.applier.writer);

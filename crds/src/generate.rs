@@ -51,6 +51,10 @@ pub fn crd<K: CustomResourceExt>() -> Result<CustomResourceDefinition, GenerateE
     if let Some(spec) = value.pointer_mut("/spec/versions/0/schema/openAPIV3Schema/properties/spec") {
         keep_unknown_fields(spec);
     }
+    // Helm 3 asks for no strict validation, so a closed root would lose a field whose indentation is missing.
+    if let Some(Value::Object(root)) = value.pointer_mut("/spec/versions/0/schema/openAPIV3Schema") {
+        root.insert("x-kubernetes-preserve-unknown-fields".to_owned(), true.into());
+    }
     serde_json::from_value(value).map_err(fail)
 }
 
@@ -298,6 +302,7 @@ mod tests {
         let status = &bucket["properties"]["status"];
         assert!(open(spec) && open(status));
         for kind in KINDS {
+            assert!(open(&schema(kind)), "{kind}");
             walk(&schema(kind)["properties"]["spec"], kind, &mut |path, value| {
                 assert!(value.get("properties").is_none() || open(value), "{path}");
             });

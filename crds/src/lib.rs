@@ -25,6 +25,8 @@ pub mod bucket;
 pub mod cluster;
 pub mod common;
 mod deletion;
+#[doc(hidden)]
+pub mod extended;
 pub mod generate;
 pub mod grant;
 pub mod key;

@@ -1,4 +1,4 @@
-//! Finds the fields of a spec that its CRD does not declare, and the nearest known names. Pure. The controllers share this
+//! Finds the fields in or next to a spec that its CRD does not declare, and the nearest known names. Pure. The controllers share this
 //! module, which offers no stable API.
 
 use std::collections::BTreeMap;
@@ -14,6 +14,10 @@ const MOST_NAMED: usize = 5;
 const MOST_EXAMINED: usize = 64;
 /// The most characters of a name that are compared and quoted.
 const LONGEST_NAME: usize = 48;
+/// The fields at the root of every object.
+const ROOT_FIELDS: [&str; 5] = ["apiVersion", "kind", "metadata", "spec", "status"];
+/// The fields of `metadata` that a manifest may set and omit.
+const METADATA_FIELDS: [&str; 4] = ["annotations", "finalizers", "labels", "namespace"];
 
 /// The declared fields of an object, or of the items of a list. Without any, every content is known.
 #[derive(Clone, Debug, Default)]
@@ -33,13 +37,29 @@ pub struct UnknownField {
 /// An unknown field as the user wrote it.
 #[derive(Clone, Copy)]
 pub struct WrittenField<'a> {
-    /// The path of the object that holds it.
+    /// The path of the object that holds it; empty for the root.
     pub parent: &'a str,
     pub name: &'a str,
     pub value: &'a Value,
 }
 
+/// Lists the unknown fields at the root of an object.
+pub fn list_root_fields(object: &Value) -> impl Iterator<Item = WrittenField<'_>> {
+    let fields = object.as_object().into_iter().flatten();
+    fields
+        .filter(|(name, _)| !ROOT_FIELDS.contains(&name.as_str()))
+        .map(|(name, value)| WrittenField {
+            parent: "",
+            name,
+            value,
+        })
+}
+
 impl WrittenField<'_> {
+    pub fn is_at_root(&self) -> bool {
+        self.parent.is_empty()
+    }
+
     /// Whether the name is similar to one of these, or the value holds a field of such a name.
     pub fn resembles_any(&self, names: &[&str]) -> bool {
         names
@@ -92,18 +112,23 @@ impl KnownFields {
         self
     }
 
-    pub fn find_unknown(&self, spec: &Value) -> Vec<UnknownField> {
-        self.find_unknown_where(spec, &|_| true)
+    /// Finds the unknown fields at the root of a whole object, and in its spec.
+    pub fn find_unknown(&self, object: &Value) -> Vec<UnknownField> {
+        self.find_unknown_where(object, &|_| true)
     }
 
     /// Finds the unknown fields that pass a test.
     pub fn find_unknown_where(
         &self,
-        spec: &Value,
+        object: &Value,
         counts: &dyn Fn(WrittenField<'_>) -> bool,
     ) -> Vec<UnknownField> {
-        let mut found = Vec::new();
-        self.walk(spec, "spec", counts, &mut found);
+        let mut found: Vec<UnknownField> = list_root_fields(object)
+            .filter(|field| counts(*field))
+            .take(MOST_EXAMINED)
+            .filter_map(|field| self.compare(field.parent, field.name))
+            .collect();
+        self.walk(object.get("spec").unwrap_or_default(), "spec", counts, &mut found);
         self.suggest_places(&mut found);
         found
     }
@@ -112,6 +137,9 @@ impl KnownFields {
     pub fn suggest_places(&self, found: &mut [UnknownField]) {
         for field in found.iter_mut().take(MOST_NAMED) {
             match self.find_place(field) {
+                _ if METADATA_FIELDS.contains(&field.path.as_str()) => {
+                    field.nearest = format!("metadata.{}", field.path);
+                }
                 Some(place) if !field.is_misspelt => field.nearest = place,
                 Some(place) if place.rsplit('.').next() == Some(&field.name) => {
                     field.nearest = format!("{} or {place}", field.nearest);
@@ -218,6 +246,14 @@ impl KnownFields {
     pub fn compare(&self, path: &str, name: &str) -> Option<UnknownField> {
         let name: String = name.chars().take(LONGEST_NAME).collect();
         let nearest = self.0.keys().min_by_key(|known| count_edits(&name, known))?;
+        if path.is_empty() {
+            return Some(UnknownField {
+                path: name.escape_default().to_string(),
+                is_misspelt: false,
+                nearest: format!("spec.{nearest}"),
+                name,
+            });
+        }
         Some(UnknownField {
             path: format!("{path}.{}", name.escape_default()),
             is_misspelt: is_similar(&name, nearest),
@@ -268,7 +304,10 @@ mod tests {
     use crate::GarageKey;
 
     fn describe(spec: &Value) -> Option<String> {
-        describe_problems(&KnownFields::of::<GarageKey>().find_unknown(spec), Vec::new())
+        describe_problems(
+            &KnownFields::of::<GarageKey>().find_unknown(&json!({"spec": spec})),
+            Vec::new(),
+        )
     }
 
     #[test]

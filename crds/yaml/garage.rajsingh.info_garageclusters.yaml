@@ -311,6 +311,7 @@ spec:
         - spec
         title: GarageCluster
         type: object
+        x-kubernetes-preserve-unknown-fields: true
     served: true
     storage: true
     subresources:

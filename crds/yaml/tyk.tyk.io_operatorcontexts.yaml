@@ -644,6 +644,7 @@ spec:
         - spec
         title: OperatorContext
         type: object
+        x-kubernetes-preserve-unknown-fields: true
     served: true
     storage: true
     subresources:

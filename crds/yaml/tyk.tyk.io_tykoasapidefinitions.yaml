@@ -276,6 +276,7 @@ spec:
         - spec
         title: TykOasApiDefinition
         type: object
+        x-kubernetes-preserve-unknown-fields: true
     served: true
     storage: true
     subresources:

@@ -127,11 +127,9 @@ impl Bucket {
             proven_class: shown.proven_class,
             shown_records: status.records.unwrap_or_default(),
             shown_redirects: shown.redirect_hostnames.unwrap_or_default(),
-            ignored: spec.and_then(describe_ignored),
-            protection_slips: object
-                .get("spec")
-                .and_then(|spec| describe_protection_slips(spec, is_foreign)),
-            retention_slips: spec.and_then(describe_retention_slips),
+            ignored: spec.and_then(|_| describe_ignored(object)),
+            protection_slips: describe_protection_slips(object, is_foreign),
+            retention_slips: spec.and_then(|_| describe_retention_slips(object)),
         };
         Ok(Self {
             wants_emptying: spec.and_then(|spec| spec.get("emptyOnDelete")?.as_bool()) == Some(true),

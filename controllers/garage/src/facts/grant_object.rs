@@ -6,7 +6,7 @@ use std::{collections::BTreeMap, fmt, sync::LazyLock};
 use kube::{Resource, core::ObjectMeta};
 use routewright_crds::{
     GarageReferenceGrant, GrantFrom,
-    unknown_fields::{KnownFields, describe_problems},
+    unknown_fields::{KnownFields, WrittenField, describe_problems},
 };
 use serde::Deserialize;
 use serde_json::Value;
@@ -72,18 +72,15 @@ impl GrantSpec {
             .filter(|(index, _)| !self.flaws.contains_key(&GrantPart::To(*index)))
     }
 
-    fn record_flaws(&mut self, written: &Value) {
-        let mut harmless = Vec::new();
-        let mut limiting = Vec::new();
-        for (name, value) in written.as_object().into_iter().flatten() {
-            match name.as_str() {
-                "from" | "to" => {}
-                name if self.is_harmless(name, value) => harmless.extend(KNOWN.compare("spec", name)),
-                name => limiting.extend(KNOWN.compare("spec", name)),
-            }
-        }
+    fn record_flaws(&mut self, object: &Value) {
+        let written = object.get("spec").unwrap_or_default();
+        let harmless = KNOWN.find_unknown_where(object, &|field| {
+            is_outside_of_entries(field) && self.is_harmless(field.name, field.value)
+        });
+        let limiting = KNOWN.find_unknown_where(object, &|field| {
+            is_outside_of_entries(field) && !self.is_harmless(field.name, field.value)
+        });
         self.ignored = describe_problems(&harmless, Vec::new());
-        KNOWN.suggest_places(&mut limiting);
         let whole = describe_problems(&limiting, Vec::new()).map(|flaw| (GrantPart::Whole, flaw));
         let sources = (0..self.from.len()).filter_map(|index| {
             let unknown = KNOWN.find_unknown_in_entry("from", index, written);
@@ -104,6 +101,10 @@ impl GrantSpec {
     fn is_harmless(&self, name: &str, value: &Value) -> bool {
         REMARKS.contains(&name) || (value.is_string() && !self.targets().is_empty() && !KNOWN.resembles(name))
     }
+}
+
+fn is_outside_of_entries(field: WrittenField<'_>) -> bool {
+    field.is_at_root() || field.parent == "spec"
 }
 
 /// An entry of `spec.to`.
@@ -146,7 +147,7 @@ impl TryFrom<Value> for Grant {
             spec: GrantSpec,
         }
         let GrantParts { metadata, mut spec } = serde_path_to_error::deserialize(&object)?;
-        spec.record_flaws(object.get("spec").unwrap_or_default());
+        spec.record_flaws(&object);
         Ok(Self { metadata, spec })
     }
 }

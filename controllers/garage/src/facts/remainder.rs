@@ -32,26 +32,27 @@ pub(super) const EVERY_NAME: &str = "metadata.name!=-";
 /// A kind whose spec is open.
 pub(crate) trait OpenKind: Cached + Resource<DynamicType = ()> {
     /// Describes the parts of a spec that have no effect.
-    fn describe_ignored(spec: &Value) -> Option<String>;
+    fn describe_ignored(object: &Value) -> Option<String>;
 }
 
 impl OpenKind for CachedKey {
-    fn describe_ignored(spec: &Value) -> Option<String> {
+    fn describe_ignored(object: &Value) -> Option<String> {
         static KNOWN: LazyLock<KnownFields> = LazyLock::new(KnownFields::of::<GarageKey>);
-        describe_problems(&KNOWN.find_unknown(spec), Vec::new())
+        describe_problems(&KNOWN.find_unknown(object), Vec::new())
     }
 }
 
 impl OpenKind for GarageCluster {
-    fn describe_ignored(spec: &Value) -> Option<String> {
+    fn describe_ignored(object: &Value) -> Option<String> {
         static KNOWN: LazyLock<KnownFields> = LazyLock::new(KnownFields::of::<GarageCluster>);
-        let mut unknown = KNOWN.find_unknown(spec);
+        let mut unknown = KNOWN.find_unknown(object);
+        let spec = object.get("spec")?;
         // The operator that runs the tiers has many more fields.
         if ["storage", "gateway"]
             .iter()
             .any(|tier| spec.get(tier).is_some_and(Value::is_object))
         {
-            unknown.retain(|field| field.is_misspelt);
+            unknown.retain(|field| field.is_misspelt || !field.path.starts_with("spec."));
         }
         let scheme = read_scheme(spec).filter(|scheme| !matches!(scheme.as_str(), Some("http" | "https")));
         let scheme = scheme.map(|_| "spec.webApi.scheme is neither http nor https".to_owned());
@@ -136,11 +137,12 @@ impl<'de, K: OpenKind> Deserialize<'de> for Remainder<K> {
             #[serde(default)]
             status: Value,
         }
+        let object = Value::deserialize(deserializer)?;
         let Untyped {
             metadata,
             spec,
             status,
-        } = Untyped::deserialize(deserializer)?;
+        } = Untyped::deserialize(&object).map_err(serde::de::Error::custom)?;
         let is_foreign = has_foreign_finalizer(&metadata);
         Ok(Self {
             metadata: ObjectMeta {
@@ -150,7 +152,7 @@ impl<'de, K: OpenKind> Deserialize<'de> for Remainder<K> {
                 resource_version: metadata.resource_version,
                 ..ObjectMeta::default()
             },
-            ignored: K::describe_ignored(&spec).filter(|_| !is_foreign),
+            ignored: K::describe_ignored(&object).filter(|_| !is_foreign),
             is_https: read_scheme(&spec).is_some_and(|scheme| scheme == "https"),
             url_entries: read_url_entries(&spec),
             retained: RetainedSites::read(&status),

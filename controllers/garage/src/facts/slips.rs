@@ -22,23 +22,23 @@ static KNOWN: LazyLock<KnownFields> = LazyLock::new(|| {
 });
 
 /// Describes every unknown field.
-pub(super) fn describe_ignored(spec: &Value) -> Option<String> {
-    describe_problems(&KNOWN.find_unknown(spec), Vec::new())
+pub(super) fn describe_ignored(object: &Value) -> Option<String> {
+    describe_problems(&KNOWN.find_unknown(object), Vec::new())
 }
 
 /// Describes the unknown fields that forbid publishing the website. The CRD of a foreign object may have more fields.
-pub(super) fn describe_protection_slips(spec: &Value, is_foreign: bool) -> Option<String> {
-    spec.get("websiteExposure")?;
-    let slips = KNOWN.find_unknown_where(spec, &|field| {
+pub(super) fn describe_protection_slips(object: &Value, is_foreign: bool) -> Option<String> {
+    object.get("spec")?.get("websiteExposure")?;
+    let slips = KNOWN.find_unknown_where(object, &|field| {
         (!is_foreign && is_slip_in_exposure(field)) || field.resembles_any(&PROTECTION)
     });
     describe_problems(&slips, Vec::new())
 }
 
 /// Describes the unknown fields that forbid emptying the bucket.
-pub(super) fn describe_retention_slips(spec: &Value) -> Option<String> {
-    spec.get("emptyOnDelete")?;
-    let slips = KNOWN.find_unknown_where(spec, &|field| {
+pub(super) fn describe_retention_slips(object: &Value) -> Option<String> {
+    object.get("spec")?.get("emptyOnDelete")?;
+    let slips = KNOWN.find_unknown_where(object, &|field| {
         field.resembles_any(&RETENTION)
             || field
                 .value
@@ -54,7 +54,7 @@ fn is_slip_in_exposure(field: WrittenField<'_>) -> bool {
     let name = field.name.to_lowercase();
     let has_hint = HINTS.iter().any(|hint| name.contains(hint));
     if !field.parent.starts_with("spec.websiteExposure") {
-        return has_hint && field.parent == "spec";
+        return has_hint && (field.is_at_root() || field.parent == "spec");
     }
     let exposure = KNOWN.find_below("websiteExposure");
     has_hint || exposure.is_some_and(|known| known.resembles(&name))

@@ -86,14 +86,18 @@ pub fn build_ready(faults: &[AccessFault], success: &str) -> Condition {
     }
 }
 
+/// Precedes the name of an unknown field that the user wrote one level above the spec.
+pub(crate) const BESIDE_SPEC: &str = "../";
+
 fn refuse_unknown(path: &str, other: &BTreeMap<String, Open>) -> Vec<AccessFault> {
-    let refuse = |name: &String| {
-        AccessFault::invalid(format!(
-            "{path}.{}: is not supported; remove the field",
-            Quoted(name)
-        ))
-    };
-    other.keys().map(refuse).collect()
+    other
+        .keys()
+        .map(|name| match name.strip_prefix(BESIDE_SPEC) {
+            Some(name) => format!("{}: is outside of spec; move or remove the field", Quoted(name)),
+            None => format!("{path}.{}: is not supported; remove the field", Quoted(name)),
+        })
+        .map(AccessFault::invalid)
+        .collect()
 }
 
 /// Refuses the field `namespace` of a reference that leaves the namespace `own`.

@@ -6,9 +6,12 @@ use reconcile_kit::{
     cache::{Change, Handle, Listener},
     run::WorkQueue,
 };
-use routewright_crds::SecurityPolicy;
 
-use super::{access::SecurityPolicyController, httproute::RouteController, ports::PortController};
+use super::{
+    access::{CachedPolicy, SecurityPolicyController},
+    httproute::RouteController,
+    ports::PortController,
+};
 use crate::{
     index::{
         Caches, Watched,
@@ -23,7 +26,7 @@ pub(super) struct RouteQueues {
     ports: WorkQueue<WatchedGateway>,
     /// `None` without the extension, so that no metric names a controller that does not exist.
     grpc: Option<WorkQueue<WatchedGrpcRoute>>,
-    policies: Option<(WorkQueue<SecurityPolicy>, Handle<SecurityPolicy>)>,
+    policies: Option<(WorkQueue<CachedPolicy>, Handle<CachedPolicy>)>,
 }
 
 impl RouteQueues {
@@ -55,7 +58,7 @@ impl RouteQueues {
     }
 
     /// Returns a listener that enqueues the routes which a changed SecurityPolicy may concern.
-    pub(super) fn follow_policies(&self, caches: &Caches) -> Listener<SecurityPolicy> {
+    pub(super) fn follow_policies(&self, caches: &Caches) -> Listener<CachedPolicy> {
         let queues = self.clone();
         let caches = caches.clone();
         Box::new(move |change| {
@@ -82,9 +85,9 @@ impl RouteQueues {
 fn enqueue_namespace<M: Marker>(
     queue: &WorkQueue<Watched<M>>,
     routes: &Handle<Watched<M>>,
-    change: &Change<SecurityPolicy>,
+    change: &Change<CachedPolicy>,
 ) {
-    let is_same = |old: &SecurityPolicy, new: &SecurityPolicy| {
+    let is_same = |old: &CachedPolicy, new: &CachedPolicy| {
         old.spec == new.spec && old.metadata.deletion_timestamp == new.metadata.deletion_timestamp
     };
     match (change, change.find_changed(is_same)) {

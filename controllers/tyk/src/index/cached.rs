@@ -262,7 +262,7 @@ fn find_unknown_fields(kind: Kind, object: &Value) -> Option<Box<UnknownFields>>
         Kind::AuthenticationFilter => &FILTER_FIELDS,
         _ => return None,
     };
-    UnknownFields::find(known, object.get("spec")?)
+    UnknownFields::find(known, object)
 }
 
 /// The parts of metadata that are kept. Read one by one: an odd timestamp must not take the object away.

@@ -8,7 +8,12 @@ use routewright_crds::authentication::{
 };
 use serde_json::Value;
 
-use super::{DecodeError, Meta, Problem, Scope, field::Field, text};
+use super::{
+    DecodeError, Meta, Problem, Scope,
+    field::Field,
+    text,
+    unknown_fields::{FILTER_FIELDS, refuse_root_fields},
+};
 
 /// The header of a token, and by default of a key.
 pub(crate) const AUTHORIZATION: &str = "Authorization";
@@ -54,6 +59,7 @@ impl AuthenticationFilter {
                 problem.message = "is unknown; correct its spelling or its indentation".to_owned();
             }
         }
+        problems.extend(refuse_root_fields(&FILTER_FIELDS, value));
         Ok(Self {
             meta: Meta::decode(value, Scope::Namespaced)?,
             spec: Box::new(spec),

@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::{
     DecodeError, Meta, Problem, Scope,
     field::{Field, non_empty},
-    unknown_fields::{prune_definition, refuse_target_slips},
+    unknown_fields::{DEFINITION_FIELDS, prune_definition, refuse_root_fields, refuse_target_slips},
 };
 
 /// A TykOasApiDefinition. Without `targets` it belongs to another operator, and Routewright reports nothing about it.
@@ -81,6 +81,9 @@ impl TykOasApiDefinition {
                 .problems
                 .retain(|problem| slips.iter().all(|slip| slip.path != problem.path));
             definition.problems.extend(slips);
+            definition
+                .problems
+                .extend(refuse_root_fields(&DEFINITION_FIELDS, value));
         }
         Ok(definition)
     }

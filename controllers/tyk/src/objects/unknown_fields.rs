@@ -1,4 +1,4 @@
-//! Decides what an unknown field in the spec of one of Routewright's own kinds means. Pure.
+//! Decides what an unknown field of one of Routewright's own kinds means. Pure.
 //!
 //! A closed schema drops such a field, so a manifest in use may have one. The decoders therefore get those parts without it,
 //! unless it may be meant to limit who reaches a route.
@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 
 use routewright_crds::{
     AuthenticationFilter, OperatorContext, TykOasApiDefinition,
-    unknown_fields::{KnownFields, WrittenField, describe_problems, is_similar},
+    unknown_fields::{KnownFields, WrittenField, describe_problems, is_similar, list_root_fields},
 };
 use serde_json::{Value, json};
 
@@ -34,7 +34,7 @@ const ENTRY_LIMITS: [&str; 7] = [
 /// Without one of these, the Service of a managed Gateway may be public.
 const SERVICE_LIMITS: [&str; 3] = ["serviceType", "loadBalancerClass", "loadBalancerSourceRanges"];
 
-/// The unknown fields of one spec, as messages.
+/// The unknown fields of one object, as messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct UnknownFields {
     all: String,
@@ -43,9 +43,9 @@ pub(crate) struct UnknownFields {
 }
 
 impl UnknownFields {
-    pub(crate) fn find(known: &KnownFields, spec: &Value) -> Option<Box<Self>> {
-        let all = describe_problems(&known.find_unknown(spec), Vec::new())?;
-        let slips = known.find_unknown_where(spec, &|field| known.resembles(field.name));
+    pub(crate) fn find(known: &KnownFields, object: &Value) -> Option<Box<Self>> {
+        let all = describe_problems(&known.find_unknown(object), Vec::new())?;
+        let slips = known.find_unknown_where(object, &|field| known.resembles(field.name));
         Some(Box::new(Self {
             all,
             slips: describe_problems(&slips, Vec::new()),
@@ -73,7 +73,10 @@ pub(super) fn prune_context(object: &Value) -> Value {
 /// because their routes would otherwise be served without the definition's authentication.
 pub(super) fn prune_definition(object: &Value) -> Value {
     let mut spec = object.get("spec").cloned().unwrap_or_default();
-    let written = spec.get(TARGETS).or_else(|| find_stray_targets(&spec));
+    let written = spec
+        .get(TARGETS)
+        .or_else(|| find_stray_targets("spec", &spec))
+        .or_else(|| list_root_fields(object).find_map(|field| find_stray_targets(field.name, field.value)));
     if let Some(mut targets) = written.cloned()
         && let Some(known) = DEFINITION_FIELDS.find_below(TARGETS)
         && let Some(fields) = spec.as_object_mut()
@@ -87,20 +90,25 @@ pub(super) fn prune_definition(object: &Value) -> Value {
     json!({"spec": spec})
 }
 
-fn find_stray_targets(value: &Value) -> Option<&Value> {
-    value.as_object()?.iter().find_map(|(name, below)| {
-        if is_similar(name, TARGETS) {
-            Some(below)
-        } else {
-            find_stray_targets(below)
-        }
-    })
+fn find_stray_targets<'a>(name: &str, value: &'a Value) -> Option<&'a Value> {
+    if is_similar(name, TARGETS) {
+        return Some(value);
+    }
+    value
+        .as_object()?
+        .iter()
+        .find_map(|(name, below)| find_stray_targets(name, below))
+}
+
+/// Refuses every field outside of the spec, for a kind whose spec admits no unknown field either.
+pub(super) fn refuse_root_fields(known: &KnownFields, object: &Value) -> Vec<Problem> {
+    refuse_where(known, object, |field| field.is_at_root())
 }
 
 /// Refuses the unknown fields that may be meant to choose the routes of a definition.
 pub(super) fn refuse_target_slips(object: &Value) -> Vec<Problem> {
     refuse_where(&DEFINITION_FIELDS, object, |field| {
-        field.resembles_any(&[TARGETS, "sectionName"])
+        !field.is_at_root() && field.resembles_any(&[TARGETS, "sectionName"])
     })
 }
 
@@ -128,9 +136,8 @@ pub(crate) fn is_slip(problem: &Problem) -> bool {
 }
 
 fn refuse_where(known: &KnownFields, object: &Value, counts: fn(WrittenField<'_>) -> bool) -> Vec<Problem> {
-    let spec = object.get("spec").unwrap_or_default();
     known
-        .find_unknown_where(spec, &|field| !field.value.is_null() && counts(field))
+        .find_unknown_where(object, &|field| !field.value.is_null() && counts(field))
         .into_iter()
         .map(|field| Problem {
             path: field.path,
@@ -221,5 +228,8 @@ mod tests {
                 TykOasApiDefinition::decode(&add_field(sound.clone(), pointer, value.clone())).unwrap();
             assert_eq!((found.targets.len(), found.problems.len()), (1, 1), "{pointer}");
         }
+        sound[TARGETS] = targets;
+        let found = TykOasApiDefinition::decode(&sound).unwrap();
+        assert_eq!((found.targets.len(), found.problems.len()), (1, 1));
     }
 }

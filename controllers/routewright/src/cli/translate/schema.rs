@@ -256,7 +256,10 @@ impl KnownKind {
             }
         };
         let declared = schema.at("properties");
-        let is_open = self.rules.is_some() && *schema.at("x-kubernetes-preserve-unknown-fields") == true;
+        // The root is open only so that the operator can report a misplaced field.
+        let is_open = self.rules.is_some()
+            && !path.is_empty()
+            && *schema.at("x-kubernetes-preserve-unknown-fields") == true;
         // Other operators have many more fields in the other open kinds.
         let has_all_fields = [kinds::BUCKET.name, kinds::KEY.name].contains(&self.kind.name);
         let mut misspelt = Vec::new();

@@ -14,6 +14,7 @@ use reconcile_kit::{
 use routewright_crds::SecurityPolicy;
 use tokio::{sync::watch, time::Instant};
 
+use super::cached::CachedPolicy;
 use crate::{
     access::{
         jwt::{FindJwtPolicy, JwtPolicy, report_jwt_policies},
@@ -82,7 +83,7 @@ pub(super) fn list_followed(policy: &SecurityPolicy, controller: &str) -> Vec<Ke
 pub(in crate::controllers) struct PolicyBoard {
     index: Index,
     controller: String,
-    pub(super) policies: Handle<SecurityPolicy>,
+    pub(super) policies: Handle<CachedPolicy>,
     presence: Presence,
     pub(super) postings: watch::Sender<BTreeMap<Key, Posting>>,
 }
@@ -131,7 +132,7 @@ impl PolicyBoard {
             return None;
         }
         let tyk = connection.digest();
-        let is_there = |policy: &SecurityPolicy| {
+        let is_there = |policy: &CachedPolicy| {
             AccessRecord::of(policy, controller)
                 .0
                 .iter()
@@ -149,7 +150,7 @@ impl PolicyBoard {
     /// Waits until the policies of a route have handed its new APIs to sync. The route's job then cannot come in an earlier
     /// batch, whose APIs would reject valid clients.
     pub(in crate::controllers) async fn await_policies(&self, route: &Key, verdict: &RouteVerdict) {
-        let names_route = |policy: &SecurityPolicy| {
+        let names_route = |policy: &CachedPolicy| {
             policy.metadata.namespace.as_ref() == Some(&route.namespace)
                 && find_valid(policy, &self.controller)
                     .is_some_and(|valid| list_routes(&valid).contains(route))
@@ -159,7 +160,7 @@ impl PolicyBoard {
             key == route && matches!(named, NamedRoute::Ours(seen) if seen.has_same_apis(verdict))
         };
         let have_posted = |postings: &BTreeMap<Key, Posting>| {
-            let has_posted = |policy: &Arc<SecurityPolicy>| {
+            let has_posted = |policy: &Arc<CachedPolicy>| {
                 postings
                     .get(&Key::of(&**policy))
                     .is_some_and(|posting| posting.routes.iter().any(is_current))

@@ -13,7 +13,7 @@ use reconcile_kit::run::WorkQueue;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
-use super::{cached_session::CachedSession, places::AccessPlaces};
+use super::{cached::CachedSession, places::AccessPlaces};
 use crate::{access::session::KeyValue, annotation::TykPlace, objects::Key};
 
 /// The time between two reads of a key, in each Tyk. The keys take turns.

@@ -5,7 +5,7 @@
 //! in `keys`, and `losses` notices an empty Redis. `places` leads from an annotation to a Tyk, and `wiring` registers it all.
 
 mod board;
-mod cached_session;
+mod cached;
 mod keys;
 mod losses;
 mod places;
@@ -17,6 +17,7 @@ mod session_effects;
 mod wiring;
 
 pub(super) use board::PolicyBoard;
+pub(super) use cached::CachedPolicy;
 pub use keys::{REVOCATION_WATCH, revoke_key};
 pub(super) use places::AccessPlaces;
 pub(super) use policy::SecurityPolicyController;

@@ -1,16 +1,15 @@
 //! Plans and reports for `tyk-securitypolicy`. Sends no request.
 
-use std::sync::LazyLock;
-
 use reconcile_kit::{
     Controller, End, ErrorClass, Outcome, Plan, ReconcileError, Report, Request, StatusField,
     status::{StatusContract, StatusMode, progress::OBSERVED_GENERATION},
 };
-use routewright_crds::{SecurityPolicy, unknown_fields::KnownFields};
+use routewright_crds::SecurityPolicy;
 use serde_json::{Value, json};
 
 use super::{
     board::find_named_route,
+    cached::CachedPolicy,
     places::{TRANSACTION, report_error, report_ready},
 };
 use crate::{
@@ -21,7 +20,7 @@ use crate::{
     },
     controllers::report::note_unknown,
     index::Index,
-    objects::{Key, unknown_fields::UnknownFields},
+    objects::Key,
 };
 
 pub(super) const CONTRACT: StatusContract = StatusContract {
@@ -94,12 +93,12 @@ impl SecurityPolicyController {
 }
 
 impl Controller for SecurityPolicyController {
-    type Object = SecurityPolicy;
+    type Object = CachedPolicy;
     type Plan = PolicyPlan;
     type Done = PolicyDone;
     const NAME: &'static str = "tyk-securitypolicy";
 
-    async fn plan(&self, request: &Request<SecurityPolicy>) -> Result<Plan<PolicyPlan>, ReconcileError> {
+    async fn plan(&self, request: &Request<CachedPolicy>) -> Result<Plan<PolicyPlan>, ReconcileError> {
         let policy = &*request.object;
         let mut plan = PolicyPlan {
             goal: PolicyGoal::Remove,
@@ -125,11 +124,9 @@ impl Controller for SecurityPolicyController {
         Ok(Plan::new(plan))
     }
 
-    fn report(&self, policy: &SecurityPolicy, end: End<'_, Self>) -> Report {
-        static KNOWN: LazyLock<KnownFields> = LazyLock::new(KnownFields::of::<SecurityPolicy>);
-        let unknown = UnknownFields::find(&KNOWN, &json!(policy.spec));
+    fn report(&self, policy: &CachedPolicy, end: End<'_, Self>) -> Report {
         // The condition of a claimed policy names its other unknown fields.
-        note_unknown(report_end(policy, end), unknown.as_deref(), false)
+        note_unknown(report_end(policy, end), policy.extra.unknown.as_deref(), false)
     }
 }
 

@@ -15,6 +15,7 @@ use tokio::time::{Instant, timeout};
 
 use super::{
     board::{PolicyBoard, PolicyCopy, PolicyResult},
+    cached::CachedPolicy,
     places::{AccessPlaces, Recorder, describe_error},
     policy::{PolicyDone, PolicyGoal, PolicyPlan, SecurityPolicyController},
 };
@@ -451,7 +452,7 @@ impl Effects<SecurityPolicyController> for PolicyEffects {
     }
 
     // The finalizer comes with the annotation, in one patch.
-    fn wants_finalizer(_: &SecurityPolicy) -> bool {
+    fn wants_finalizer(_: &CachedPolicy) -> bool {
         false
     }
 
@@ -466,11 +467,11 @@ impl Effects<SecurityPolicyController> for PolicyEffects {
 
     async fn perform(
         &self,
-        request: &Request<SecurityPolicy>,
+        request: &Request<CachedPolicy>,
         plan: &PolicyPlan,
         owner: &OwnerPatch,
     ) -> Result<PolicyDone, ReconcileError> {
-        let object = &*request.object;
+        let object: &SecurityPolicy = &request.object;
         let mut recorder = Recorder::new(object, &self.places.controller, owner);
         let mut run = self.run(object, plan, &mut recorder).await?;
         let Some(of_routes) = self
@@ -531,7 +532,7 @@ impl Effects<SecurityPolicyController> for PolicyEffects {
 
     async fn undo(
         &self,
-        request: &Request<SecurityPolicy>,
+        request: &Request<CachedPolicy>,
         plan: &PolicyPlan,
         owner: &OwnerPatch,
     ) -> Result<Undone<PolicyDone>, ReconcileError> {

@@ -9,7 +9,7 @@ use routewright_crds::TykSession;
 
 use super::{
     board::{PolicyBoard, PolicyResult},
-    cached_session::CachedSession,
+    cached::CachedSession,
     places::{TRANSACTION, report_error, report_ready},
 };
 use crate::{
@@ -153,7 +153,7 @@ impl Controller for SessionController {
         let is_ours = matches!(&end, End::Settled { plan, .. } if plan.goal != SessionGoal::Release);
         note_unknown(
             report_end(session, end, &self.finalizer),
-            session.unknown.as_deref(),
+            session.extra.unknown.as_deref(),
             is_ours,
         )
     }

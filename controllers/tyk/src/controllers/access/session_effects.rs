@@ -11,7 +11,7 @@ use routewright_crds::TykSession;
 use tokio::time::Instant;
 
 use super::{
-    cached_session::CachedSession,
+    cached::CachedSession,
     keys::{KeyState, KeyWork, REVOCATION_WATCH, STEADY_ROUNDS, revoke_key},
     losses::KeyLedger,
     places::{AccessPlaces, Recorder, describe_error},

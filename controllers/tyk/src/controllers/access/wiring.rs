@@ -11,7 +11,7 @@ use routewright_crds::{SecurityPolicy, TykSession};
 
 use super::{
     board::{PolicyBoard, list_followed},
-    cached_session::CachedSession,
+    cached::{CachedPolicy, CachedSession},
     losses::watch_losses,
     places::AccessPlaces,
     policy::{self, SecurityPolicyController},
@@ -68,11 +68,11 @@ fn follow_with_routes(board: &PolicyBoard, enqueue: RouteListener) -> ResultList
 /// Enqueues the policies of changed routes. A changed class can change the connection of any route.
 fn follow_routes(context: &Context, places: &AccessPlaces) {
     let queue = context.queue::<SecurityPolicyController>();
-    let policies = context.cache::<SecurityPolicy>();
+    let policies = context.cache::<CachedPolicy>();
     let controller = places.controller.clone();
     places.index.listen(Box::new(move |changes| {
         let namespaces: BTreeSet<&String> = changes.routes.iter().map(|route| &route.namespace).collect();
-        let names_changed = |policy: &SecurityPolicy| {
+        let names_changed = |policy: &CachedPolicy| {
             policy
                 .metadata
                 .namespace
@@ -129,7 +129,7 @@ impl AccessWiring<'_> {
     pub(in crate::controllers) fn register(
         &self,
         operator: Operator,
-        on_policy: Listener<SecurityPolicy>,
+        on_policy: Listener<CachedPolicy>,
         on_routes: impl Fn(&[Key]) + Send + Sync + 'static,
     ) -> Operator {
         let mut on_result = vec![follow_with_routes(self.board, Box::new(on_routes))];
@@ -147,7 +147,7 @@ impl AccessWiring<'_> {
     fn register_policies(
         &self,
         operator: Operator,
-        on_policy: Listener<SecurityPolicy>,
+        on_policy: Listener<CachedPolicy>,
         effects: PolicyEffects,
     ) -> Operator {
         let builder = operator.controller(SecurityPolicyController {

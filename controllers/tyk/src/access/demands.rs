@@ -68,12 +68,22 @@ pub fn read_demands(message: Option<&str>, rules: usize) -> Vec<String> {
     texts.map(str::to_owned).collect()
 }
 
-/// Corrects the condition of a route whose `rules` lose requests to open ones. `requests` names those, behind the list of rules.
-pub(crate) fn add_bypasses(condition: &Condition, rules: &BTreeSet<usize>, requests: &str) -> Condition {
+/// Corrects the condition of a route whose `rules` lose requests to open ones, or to other namespaces. `requests` names those, behind the list of rules.
+pub(crate) fn add_bypasses(
+    condition: &Condition,
+    rules: &BTreeSet<usize>,
+    requests: &str,
+    are_all_open: bool,
+) -> Condition {
+    let exception = if are_all_open {
+        " (except where an open rule comes first)"
+    } else {
+        EXCEPTION
+    };
     let texts = read_demands(Some(&condition.message), 0).into_iter().enumerate();
     let texts = texts.map(|(index, text)| {
         if rules.contains(&index) && text != RuleDemand::Dropped.to_string() && !text.ends_with(EXCEPTION) {
-            format!("{text} (except where an open rule comes first)")
+            format!("{text}{exception}")
         } else {
             text
         }

@@ -36,6 +36,9 @@ pub const LOGIN_SERVICE: &str = "routewright.dev/login-service";
 /// The annotation with which the owner of a Gateway lets such a Service meet its demand, and its value.
 pub const ALLOW_LOGIN_SERVICES: (&str, &str) = ("routewright.dev/allow-login-services", "true");
 
+/// The annotation with which a protected route lets rules of other namespaces take its requests: names between commas, or `*`.
+pub const SHARE_WITH: &str = "routewright.dev/share-with-namespaces";
+
 /// The finalizer that an installation puts on routes.
 pub fn finalizer(controller: &str) -> Cow<'static, str> {
     qualify_name(FINALIZER, controller)

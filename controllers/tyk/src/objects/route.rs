@@ -44,6 +44,8 @@ pub struct HttpRoute {
     pub requires_authentication: bool,
     /// The route has the annotation [`crate::installation::markers::LOGIN_SERVICE`], or one like it.
     pub names_login: bool,
+    /// The value of the annotation [`crate::installation::markers::SHARE_WITH`].
+    pub(crate) shared_with: Option<Arc<str>>,
     /// metadata.finalizers of a route that is being deleted, empty for any other.
     pub(crate) held_by: Box<[String]>,
     /// The operator's own annotations of a route that is being deleted or that may have several leaves on a path, empty for

@@ -8,6 +8,7 @@ use routewright_tyk::objects::Kind;
 use serde_json::{Value, json};
 
 use super::{
+    bypasses::SHARE_WITH,
     differential::Dice,
     protection::{DEMAND, build_filter, name_filter},
     site::{Site, context, edge, on_each_gateway, route, yaml},
@@ -70,6 +71,7 @@ struct Route {
     host: String,
     listeners: Vec<usize>,
     has_demand: bool,
+    is_shared: bool,
     rules: Vec<Rule>,
 }
 
@@ -153,6 +155,7 @@ impl Route {
             host: format!("{}.s{seed}.test", dice.pick(&["shop", "shop", "*"])),
             listeners: dice.pick(&[&[0, 1][..], &[0, 1], &[0], &[1]]).to_vec(),
             has_demand: dice.pick(&[true, false]) && rules.iter().all(|rule| rule.access != Access::Open),
+            is_shared: seed.is_multiple_of(2),
             rules,
         }
     }
@@ -168,12 +171,16 @@ impl Route {
             age,
             json!({"parentRefs": parents, "hostnames": [self.host], "rules": rules}),
         );
-        object["metadata"]["annotations"] = json!({DEMAND: self.has_demand.to_string()});
+        object["metadata"]["annotations"] = json!({DEMAND: self.has_demand.to_string(), SHARE_WITH: if self.is_shared { "red,blue" } else { "" }});
         object
     }
 
     fn has_host(&self, request: &Request) -> bool {
         self.host == request.host || self.host.starts_with('*')
+    }
+
+    fn is_stranger(&self, other: &Self) -> bool {
+        !self.is_shared && self.namespace() != other.namespace()
     }
 
     fn namespace(&self) -> &str {
@@ -238,13 +245,18 @@ impl Set<'_> {
         (own, protected): (&Route, &Rule),
         (other, open): (&Route, &Rule),
     ) -> bool {
+        if own.is_stranger(other) {
+            return !own.listeners.contains(&request.listener) && own.host != other.host;
+        }
         let is_carved_out = own.host == other.host
             && protected.path.0 == "PathPrefix"
             && open.path.0 != "RegularExpression"
             && open.path.1 != protected.path.1
             && is_below(open.path.1, protected.path.1);
         let shares_service = own.namespace() == other.namespace() && open.backend == protected.backend;
-        is_carved_out || !(own.listeners.contains(&request.listener) || shares_service)
+        open.access == Access::Anonymous
+            || is_carved_out
+            || !(own.listeners.contains(&request.listener) || shares_service)
     }
 
     /// Lists the messages of the conditions of one type that have this status.
@@ -275,10 +287,11 @@ impl Set<'_> {
             }
             sent += 1;
             let backend = self.send(&request);
-            if !["a", "b"].contains(&backend.as_str()) {
+            if !["a", "b", "c"].contains(&backend.as_str()) {
                 continue;
             }
             let mut open = self.list_matching(&request, Access::Open);
+            open.extend(self.list_matching(&request, Access::Anonymous));
             open.retain(|(route, rule)| {
                 rule.backend == backend && route.listeners.contains(&request.listener)
             });
@@ -315,8 +328,19 @@ impl Set<'_> {
                 let other = self.routes.iter().find(|other| other.key == found[8]).unwrap();
                 let [protected, open] = [(route, 6), (other, 7)]
                     .map(|(route, at)| &route.rules[found[at].parse::<usize>().unwrap()]);
-                let is_right = self.send(&request) == open.backend
-                    && (protected.access, open.access) != (Access::Protected, Access::Anonymous)
+                let answer = self.send(&request);
+                // A stranger also takes a request by refusing it.
+                let is_refused = match answer.as_str() {
+                    "401" => open.access == Access::Protected,
+                    "500" => {
+                        !(self.list_messages(other, "PartiallyInvalid", true).is_empty()
+                            && self.list_messages(other, "Accepted", false).is_empty())
+                    }
+                    _ => false,
+                };
+                let is_right = (answer == open.backend || (route.is_stranger(other) && is_refused))
+                    && open.matches(&request, self.patterns)
+                    && found[0].contains("foreign") == route.is_stranger(other)
                     && route.has_host(&request)
                     && protected.matches(&request, self.patterns)
                     && !Self::is_meant(&request, (route, protected), (other, open));
@@ -395,7 +419,7 @@ fn play(site: &mut Site, seeds: Range<u64>) {
     let ports = open_two_ports(site);
     let patterns =
         BTreeMap::from(PATHS.map(|(_, path)| (path, Regex::new(&format!("^(?:{path})$")).unwrap())));
-    let sentence = r"([A-Z]+) http://([^/:]+)(:81)?(\S+)( with \S+ \S+)? matches rule (\d), but the open rule (\d) of HTTPRoute (\S+)";
+    let sentence = r"([A-Z]+) http://([^/:]+)(:81)?(\S+)( with \S+ \S+)? matches rule (\d), but the (?:open|foreign) rule (\d) of HTTPRoute (\S+)";
     let sentence = Regex::new(sentence).unwrap();
     let (mut requests, mut reported, mut closed) = (0, 0, 0);
     for first in seeds.clone().step_by(BATCH as usize) {

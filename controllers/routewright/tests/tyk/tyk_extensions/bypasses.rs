@@ -16,6 +16,9 @@ use crate::tyk_objects;
 const DEMANDS: &str = "routewright.dev/Authentication";
 const BYPASSED: &str =
     "Bypassed: rule 0: a key (AuthenticationFilter shop/keys) (except where an open rule comes first); ";
+const TAKEN: &str =
+    "Bypassed: rule 0: a key (AuthenticationFilter shop/keys) (except where another route comes first); ";
+pub(super) const SHARE_WITH: &str = "routewright.dev/share-with-namespaces";
 
 fn build_route(name: &str, hosts: &[&str], matched: &str, filter: Option<&str>) -> Value {
     let mut route = tyk_objects::route_named(name, "shop.test", &[]);
@@ -234,15 +237,98 @@ fn another_listener_counts_for_the_same_service_and_its_closure_outlasts_faults(
     });
 }
 
+fn add_bank(site: &Operated) {
+    site.server
+        .create(json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "bank"}}));
+    for object in service("bank/echo", &Echo::start("bank").authority) {
+        site.server.create(object);
+    }
+    site.server
+        .create(build_filter("bank/keys", yaml("{apiKey: {}}")));
+    site.server
+        .create(build_filter("bank/public", yaml("{anonymous: {}}")));
+}
+
+/// The route consents on its own behalf, which counts for nothing.
+fn build_stranger(name: &str, matched: &str, filter: Option<&str>) -> Value {
+    let mut route = build_route(name, &["shop.test"], matched, filter);
+    route["metadata"]["namespace"] = json!("bank");
+    route["metadata"]["annotations"] = json!({SHARE_WITH: "*"});
+    route
+}
+
+#[test]
+fn another_namespace_is_reported_whatever_its_filter_until_the_owner_consents() {
+    with_each_planner(|site| {
+        add_filters(site);
+        add_bank(site);
+        site.server.create(build_route(
+            "safe",
+            &["shop.test"],
+            "{path: {value: /api}}",
+            Some("keys"),
+        ));
+        for (name, filter, status, consent) in [
+            ("open", None, 200, "bank"),
+            ("anonymous", Some("public"), 200, "blog, bank"),
+            ("protected", Some("keys"), 401, "*"),
+            ("copied", Some("missing"), 500, "bank,"),
+        ] {
+            let path = format!("/api/{name}");
+            site.annotate("HTTPRoute", "shop/safe", json!({SHARE_WITH: "banks,true"}));
+            site.server.create(build_stranger(
+                name,
+                &format!("{{path: {{value: {path}}}}}"),
+                filter,
+            ));
+            let fact = format!(
+                "GET http://shop.test{path} matches rule 0, but the foreign rule 0 of HTTPRoute bank/{name} gets it (have"
+            );
+            site.await_condition("safe", DEMANDS, &format!("{TAKEN}{fact}"));
+            await_status(site, &path, &[], status);
+
+            site.annotate("HTTPRoute", "shop/safe", json!({SHARE_WITH: consent}));
+            site.await_condition("safe", DEMANDS, "Enforced");
+            site.server.delete("HTTPRoute", "bank", name);
+        }
+    });
+}
+
+#[test]
+fn a_solver_and_a_redirect_on_another_listener_need_no_consent() {
+    on_each_tyk(&json!({}), |site| {
+        add_filters(site);
+        add_bank(site);
+        open_second_listener(site);
+        let challenge = "/.well-known/acme-challenge/token";
+        site.server.create(build_stranger(
+            "solver",
+            &format!("{{path: {{type: Exact, value: {challenge}}}}}"),
+            None,
+        ));
+        let mut plain = build_stranger("plain", "{}", Some("public"));
+        plain["spec"]["parentRefs"][0]["sectionName"] = json!("one");
+        site.server.create(plain);
+        let mut protected = build_route("safe", &["shop.test"], "{}", Some("keys"));
+        protected["spec"]["parentRefs"][0]["sectionName"] = json!("two");
+        site.server.create(protected);
+        let fact = "GET http://shop.test/ matches rule 0, but the foreign rule 0 of HTTPRoute bank/plain gets it (serve this";
+        site.await_condition("safe", DEMANDS, &format!("{TAKEN}{fact}"));
+
+        let rules = yaml("[{filters: [{type: RequestRedirect, requestRedirect: {scheme: https}}]}]");
+        site.server
+            .edit("HTTPRoute", "bank", "plain", json!({"spec": {"rules": rules}}));
+        site.await_anonymous("/", 302);
+        site.await_anonymous(challenge, 200);
+        site.await_condition("safe", DEMANDS, "Enforced");
+    });
+}
+
 #[test]
 fn a_demand_neither_closes_nor_marks_the_route_of_another_namespace() {
     on_each_tyk(&json!({}), |site| {
         add_filters(site);
-        site.server
-            .create(json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "bank"}}));
-        for object in service("bank/echo", &Echo::start("bank").authority) {
-            site.server.create(object);
-        }
+        add_bank(site);
         let mut open = build_route(
             "open",
             &["shop.test"],
@@ -254,6 +340,13 @@ fn a_demand_neither_closes_nor_marks_the_route_of_another_namespace() {
         site.server
             .create(build_route("safe", &["shop.test"], "{}", Some("keys")));
         demand(site, "safe");
+        site.await_condition(
+            "safe",
+            DEMANDS,
+            &format!("{TAKEN}GET http://shop.test/ with X-Pass: … matches"),
+        );
+        // The consent does not cover a rule that is open by mistake.
+        site.annotate("HTTPRoute", "shop/safe", json!({SHARE_WITH: "bank"}));
         let fact = "GET http://shop.test/ with X-Pass: … matches rule 0, but the open rule 0 of HTTPRoute bank/open gets it (ask its owner";
         site.await_condition("safe", DEMANDS, &format!("{BYPASSED}{fact}"));
         await_status(site, "/", &[("X-Pass", "sesame")], 200);

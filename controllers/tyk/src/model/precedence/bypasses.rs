@@ -1,5 +1,8 @@
 //! Finds the open rules that get requests which a protected rule matches. One search over the precedence of all matches decides
 //! that, whatever their shapes. The stages report such a *bypass*, or close it.
+//!
+//! The rule of a *stranger*, another namespace without the protected route's consent, counts as open whatever its filters: it
+//! gets the clients' credentials.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -34,6 +37,7 @@ pub(in crate::model) struct Bypass {
     pub(in crate::model) open_route: Key,
     pub(in crate::model) open_rule: usize,
     pub(in crate::model) cause: BypassCause,
+    pub(in crate::model) is_stranger: bool,
     /// Whether the open rule's listener speaks HTTPS, and its port.
     pub(in crate::model) entrance: (bool, u16),
     /// The host of the request; it may be a wildcard, or any host.
@@ -233,7 +237,10 @@ impl<'a> BypassSearch<'a> {
                 near.map(|rule| HostedMatch { presence, rule })
             });
             let near: Vec<HostedMatch<'a>> = near.collect();
-            for open in near.iter().filter(|one| one.rule.access == Access::Open) {
+            for open in near
+                .iter()
+                .filter(|one| one.rule.access == Access::Open || presence.is_stranger(**one))
+            {
                 self.compare(HostedMatch { presence, rule }, *open, &near);
             }
         }
@@ -250,7 +257,8 @@ impl<'a> BypassSearch<'a> {
         }
         let earlier = near.iter().filter(|other| takes_first(**other, open, host));
         let mut earlier: Vec<&Match> = earlier.map(|other| &other.rule.matched).collect();
-        if !closes {
+        let is_stranger = protected.presence.is_stranger(open);
+        if !closes && !is_stranger {
             let (index, known) = (self.index, self.closures.entry(theirs));
             let closures = known
                 .or_insert_with(|| index.list_closures(theirs))
@@ -277,6 +285,7 @@ impl<'a> BypassSearch<'a> {
             open_route: theirs.clone(),
             open_rule: open.rule.position.0,
             cause,
+            is_stranger,
             entrance: open.presence.entrance,
             host: host.map(Into::into),
             request: result.unwrap_or_default(),
@@ -329,8 +338,11 @@ fn narrow_host<'a>(one: Option<&'a str>, other: Option<&'a str>) -> Option<&'a s
 /// Says why an open match could get requests of a protected one for `host`; `None` if it cannot, or if that is meant.
 fn find_cause(protected: HostedMatch<'_>, open: HostedMatch<'_>, host: Option<&str>) -> Option<BypassCause> {
     let (own, theirs) = (protected.presence, open.presence);
+    let is_stranger = own.is_stranger(open);
     if !theirs.has_host(host)
-        || (own.host == theirs.host && is_carved_out(&open.rule.matched, &protected.rule.matched))
+        || (!is_stranger
+            && own.host == theirs.host
+            && is_carved_out(&open.rule.matched, &protected.rule.matched))
     {
         return None;
     }
@@ -345,7 +357,11 @@ fn find_cause(protected: HostedMatch<'_>, open: HostedMatch<'_>, host: Option<&s
                 .any(|one| protected.rule.services.contains(one));
         // A client with a certificate is not anonymous.
         let is_public = theirs.port.is_none_or(|port| !port.verifies_clients);
-        return (own.claimant.gateway == theirs.claimant.gateway && shares_service && is_public)
+        let is_way_around = open.rule.access == Access::Open && shares_service && is_public;
+        // A client that mistakes the scheme sends its credential there. A redirect to HTTPS has no Service.
+        let takes_host =
+            is_stranger && own.host.is_some() && own.host == theirs.host && !open.rule.services.is_empty();
+        return (own.claimant.gateway == theirs.claimant.gateway && (is_way_around || takes_host))
             .then_some(BypassCause::OtherListener);
     }
     if own.is_served && protected.precedes(open) {

@@ -29,6 +29,8 @@ pub(in crate::model) struct RuleMatch {
     pub(in crate::model) access: Access,
     /// A login protects the rule, and any Service may be behind it.
     pub(in crate::model) has_login: bool,
+    /// The match may take protected requests of another namespace only with its consent. An ACME challenge needs none.
+    pub(in crate::model) needs_consent: bool,
     /// The Services of the rule and of its mirrors.
     pub(in crate::model) services: Box<[Key]>,
 }
@@ -66,6 +68,8 @@ pub(in crate::model) struct Presence {
     pub(in crate::model) is_ranked: bool,
     /// The route demands authentication.
     pub(in crate::model) has_demand: bool,
+    /// The namespaces that may take the route's requests: names between commas, or `*`.
+    pub(in crate::model) shared_with: Option<Arc<str>>,
 }
 
 impl Presence {
@@ -81,6 +85,19 @@ impl Presence {
         let mut foreign = self.foreign_hosts.iter();
         hostname::covers(self.host.as_deref(), host)
             && !foreign.any(|name| hostname::covers(Some(name), host))
+    }
+
+    /// Whether a match belongs to another namespace, and lacks the consent of this route.
+    pub(super) fn is_stranger(&self, other: HostedMatch<'_>) -> bool {
+        let theirs = &other.presence.claimant.route.namespace;
+        let mut named = self
+            .shared_with
+            .iter()
+            .flat_map(|list| list.split(','))
+            .map(str::trim);
+        other.rule.needs_consent
+            && *theirs != self.claimant.route.namespace
+            && !named.any(|name| name == "*" || name == theirs)
     }
 
     fn order(&self) -> (&Claimant, Option<TykPort>) {

@@ -2,7 +2,11 @@
 
 use std::sync::Arc;
 
-use super::{draft::build_claimant, parent::Parents, protection::Protection};
+use super::{
+    draft::build_claimant,
+    parent::Parents,
+    protection::{Protection, is_acme_challenge},
+};
 use crate::{
     model::{
         engine::facts::GatewayFacts,
@@ -23,11 +27,8 @@ pub(in crate::model) fn describe_match(
     matched: &Match,
     is_served: bool,
 ) -> RuleMatch {
-    let backends = route
-        .rules
-        .get(position.0)
-        .into_iter()
-        .flat_map(Rule::list_receivers);
+    let rule = route.rules.get(position.0);
+    let backends = rule.into_iter().flat_map(Rule::list_receivers);
     RuleMatch {
         position,
         matched: matched.clone(),
@@ -36,6 +37,7 @@ pub(in crate::model) fn describe_match(
             access => access,
         },
         has_login: protection.has_login(position.0),
+        needs_consent: rule.is_some_and(|rule| !is_acme_challenge(rule)),
         services: backends.map(|backend| backend.target(&route.meta.key)).collect(),
     }
 }
@@ -63,5 +65,6 @@ pub(in crate::model) fn build_presence(
         is_served: true,
         is_ranked: false,
         has_demand: route.requires_authentication,
+        shared_with: route.shared_with.clone(),
     }
 }

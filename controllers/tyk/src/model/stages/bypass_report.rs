@@ -6,7 +6,7 @@ use reconcile_kit::Condition;
 
 use crate::{
     access::demands::{AUTHENTICATION, BYPASSED, RuleDemand, add_bypasses, format_demands},
-    installation::markers::REQUIRE_AUTHENTICATION,
+    installation::markers::{REQUIRE_AUTHENTICATION, SHARE_WITH},
     model::{
         common::messages,
         precedence::{
@@ -28,9 +28,10 @@ pub(super) fn report_bypasses(verdict: &mut RouteVerdict, route: &HttpRoute, byp
         add_missing_demands(parent, route, &rules);
         let mut conditions = parent.conditions.iter_mut();
         if let Some(condition) = conditions.find(|one| one.type_ == AUTHENTICATION && !rules.is_empty()) {
+            let are_all_open = own.clone().all(|one| !one.is_stranger);
             let sentences: Vec<String> = own.map(|one| describe_bypass(one, &route.meta.key)).collect();
             first = first.or_else(|| sentences.first().cloned());
-            *condition = add_bypasses(condition, &rules, &messages::list(sentences));
+            *condition = add_bypasses(condition, &rules, &messages::list(sentences), are_all_open);
         }
     }
     if let Some(message) = first {
@@ -60,15 +61,20 @@ fn add_missing_demands(parent: &mut ParentVerdict, route: &HttpRoute, bypassed: 
 
 fn describe_bypass(bypass: &Bypass, route: &Key) -> String {
     let is_own = bypass.open_route.namespace == route.namespace;
-    let open = format!("rule {} of {}", bypass.open_rule, bypass.open_route.route_title());
+    let quality = if bypass.is_stranger { "foreign" } else { "open" };
+    let open = format!(
+        "{quality} rule {} of {}",
+        bypass.open_rule,
+        bypass.open_route.route_title()
+    );
     let fact = match &bypass.request {
         Some(request) => format!(
-            "{} matches rule {}, but the open {open} gets it",
+            "{} matches rule {}, but the {open} gets it",
             messages::cut(describe_request(bypass, request, is_own), 250),
             bypass.rule
         ),
         None => format!(
-            "the open {open} may get requests of rule {}, and their regular expressions are too complex to tell",
+            "the {open} may get requests of rule {}, and their regular expressions are too complex to tell",
             bypass.rule
         ),
     };
@@ -77,6 +83,13 @@ fn describe_bypass(bypass: &Bypass, route: &Key) -> String {
         BypassCause::OtherHost => "name that host in this route too, or ",
         BypassCause::EarlierMatch => "",
     };
+    if bypass.is_stranger {
+        return format!(
+            "{fact} ({own_step}have that rule removed; if its namespace may see your clients' credentials, add {} to this \
+             route's annotation {SHARE_WITH})",
+            bypass.open_route.namespace
+        );
+    }
     let step = if is_own { "give" } else { "ask its owner to give" };
     format!(
         "{fact} ({own_step}{step} that rule an AuthenticationFilter, with anonymous if it is meant to be open)"

@@ -6,7 +6,7 @@ use gateway_api::httproutes::HttpRouteParentRefs;
 use serde_json::Value;
 
 use super::{HttpRoute, ParentRef, Rule, rule::read_rule};
-use crate::installation::markers::PAUSE;
+use crate::installation::markers::{PAUSE, SHARE_WITH};
 use crate::objects::{
     DecodeError, GATEWAY_GROUP, KeyKind, Meta, Scope,
     field::{Field, non_empty},
@@ -40,8 +40,14 @@ impl HttpRoute {
         };
         route.is_paused = has_annotation(value, PAUSE);
         route.requires_authentication = requires_authentication(value);
+        let metadata = Field::root(value, "metadata");
+        route.shared_with = metadata
+            .field("annotations")
+            .field(SHARE_WITH)
+            .text()
+            .map(Into::into);
         if route.meta.deleting {
-            route.held_by = Field::root(value, "metadata").field("finalizers").decode();
+            route.held_by = metadata.field("finalizers").decode();
         }
         ((), route.problems) = Field::root(value, "spec").collect(|spec| route.read(spec));
         route.read_login(value);

@@ -27,6 +27,8 @@ pub struct Service {
     pub(crate) type_: String,
     /// spec.clusterIP; `None` when empty, `Some("None")` for a headless one.
     pub(crate) cluster_ip: Option<String>,
+    /// spec.ipFamilies has two entries.
+    pub(crate) is_dual_stack: bool,
     pub(crate) external_name: Option<String>,
     /// spec.ports, those of TCP: HTTP is reached through no other.
     pub(crate) ports: Vec<ServicePort>,
@@ -132,6 +134,7 @@ impl Service {
             key: Meta::decode(value, Scope::Namespaced)?.key,
             type_: non_empty(spec.field("type").decode()).unwrap_or_else(|| "ClusterIP".into()),
             cluster_ip: non_empty(spec.field("clusterIP").decode()),
+            is_dual_stack: spec.field("ipFamilies").decode::<Vec<String>>().len() > 1,
             external_name: non_empty(spec.field("externalName").decode()),
             ports,
             other_ports: !all_ports.items().all(is_tcp),

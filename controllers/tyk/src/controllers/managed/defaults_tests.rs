@@ -144,6 +144,21 @@ fn a_new_service_has_both_families_unless_a_setting_names_one() {
 }
 
 #[test]
+fn a_service_has_the_families_of_the_addresses_that_metallb_is_asked_for() {
+    for (prefix, addresses, wanted) in [
+        ("metallb.io", "192.0.2.10", "SingleStack"),
+        ("metallb.universe.tf", "192.0.2.10", "SingleStack"),
+        ("metallb.io", "192.0.2.10,2001:db8::1", "PreferDualStack"),
+    ] {
+        let mut plane = plane(json!({}));
+        plane.infrastructure.annotations =
+            [(format!("{prefix}/loadBalancerIPs"), addresses.to_owned())].into();
+        let planned = build_service(&Names::of(&Key::new("web", "public")), &plane, None);
+        assert_eq!(planned["spec"]["ipFamilyPolicy"], wanted, "{addresses}");
+    }
+}
+
+#[test]
 fn a_gateways_context_neither_redirects_the_receivers_credential_nor_chooses_a_secret() {
     let credential = json!({"secretName": "otlp", "header": "X-Key"});
     let class = plane(json!({"telemetry": {"endpoint": "http://ours", "credential": credential}})).settings;

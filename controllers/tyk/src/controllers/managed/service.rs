@@ -12,6 +12,11 @@ use crate::verdict::ManagedPlane;
 const BOTH_FAMILIES: &str = "PreferDualStack";
 /// The older form of `loadBalancerSourceRanges`.
 const RANGES_ANNOTATION: &str = "service.beta.kubernetes.io/load-balancer-source-ranges";
+/// The addresses that MetalLB is asked for, between commas. It assigns nothing unless they have the families of the Service.
+const ADDRESS_ANNOTATIONS: [&str; 2] = [
+    "metallb.io/loadBalancerIPs",
+    "metallb.universe.tf/loadBalancerIPs",
+];
 
 /// Returns the Service without its metadata. Leaves out the fields that its type does not have, so that a Gateway can choose
 /// another type than its class.
@@ -56,8 +61,12 @@ fn choose_family_policy(plane: &ManagedPlane, live: Option<&Child>) -> Option<&'
     let given = &plane.settings.service;
     let ranges = given.source_ranges.as_deref().unwrap_or_default();
     let [has_ipv4, has_ipv6] = ['.', ':'].map(|mark| ranges.iter().any(|range| range.contains(mark)));
+    let mut requested = ADDRESS_ANNOTATIONS
+        .iter()
+        .filter_map(|name| plane.infrastructure.annotations.get(*name));
     let names_one_family = has_ipv4 != has_ipv6
         || plane.address.is_some()
+        || requested.any(|addresses| addresses.contains('.') != addresses.contains(':'))
         || given
             .ip_families
             .as_ref()

@@ -30,6 +30,11 @@ fn to_status_address(address: &IngressAddress) -> Option<(&'static str, String)>
 /// Derives status.addresses from the Service.
 pub(in crate::model) fn of_service(service: &Service, domain: &str) -> Addresses {
     let (written, none) = match service.type_.as_str() {
+        "LoadBalancer" if service.is_dual_stack => (
+            service.ingress.clone(),
+            "the load balancer has no address yet; if it cannot serve both IP families, give the Service ipFamilyPolicy: \
+             SingleStack, for a managed Gateway in spec.managed.service of the OperatorContext",
+        ),
         "LoadBalancer" => (service.ingress.clone(), "the load balancer has no address yet"),
         "ExternalName" => {
             let name = service.external_name.clone().filter(|name| !name.is_empty());

@@ -53,6 +53,16 @@ fn gateway_address_of_a_load_balancer_with_no_ingress_yet() {
 }
 
 #[test]
+fn a_load_balancer_with_two_families_and_no_address_suggests_one_family() {
+    for families in [&["IPv4"][..], &["IPv4", "IPv6"]] {
+        let object = serde_json::json!({"metadata": {"namespace": "infra", "name": "tyk"}, "spec": {"type": "LoadBalancer", "ipFamilies": families}});
+        let service = Service::decode(&object).unwrap();
+        let (_, message) = crate::model::gateway::addresses::of_service(&service, "").unwrap_err();
+        assert_eq!(message.contains("SingleStack"), families.len() == 2, "{message}");
+    }
+}
+
+#[test]
 fn gateway_address_of_an_external_name() {
     let external = Service {
         type_: "ExternalName".into(),

@@ -152,15 +152,17 @@ fn tyk_model() -> String {
 #[test]
 fn every_reason_of_gateway_api_on_tyk_is_explained_and_no_other() {
     // given the words in CamelCase of the model and the controllers that are neither kinds nor values of fields
-    const OTHER: [&str; 38] = [
+    const OTHER: [&str; 40] = [
         "API",
         "AllowInsecureFallback",
         "AllowValidOnly",
         "ConfigMap",
         "Cookie",
         "InsecureFrontendValidationMode",
-        // Only a managed Gateway has this reason, and its reference explains it.
+        // Only a managed Gateway has these reasons, and its reference explains them.
         "NearMemoryLimit",
+        "UnboundedUploads",
+        "UploadsExceedMemory",
         "System",
         "ClusterIP",
         "DoesNotExist",

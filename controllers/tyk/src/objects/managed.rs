@@ -89,6 +89,15 @@ pub struct ManagedSettings {
     pub(crate) class_only: Vec<String>,
 }
 
+/// The largest body of a request that Tyk takes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum UploadBound {
+    None,
+    Bytes(u64),
+    /// A variable takes the bound from a ConfigMap or a Secret.
+    Unknown,
+}
+
 /// The image and the resources of a container; `None` for the default.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ContainerSettings {
@@ -168,13 +177,22 @@ impl ManagedSettings {
 
     /// Whether Tyk refuses a body above some size.
     pub fn bounds_uploads(&self) -> bool {
-        match self
-            .env
-            .iter()
-            .find(|(name, _)| name == "TYK_GW_HTTPSERVEROPTIONS_MAXREQUESTBODYSIZE")
-        {
-            Some((_, variable)) => variable.get("value").is_none_or(|value| value != "0"),
-            None => self.max_request_bytes > Some(0),
+        self.find_upload_bound() != UploadBound::None
+    }
+
+    /// A variable in `env` wins over `maxRequestBytes`.
+    pub(crate) fn find_upload_bound(&self) -> UploadBound {
+        let mut variables = self.env.iter();
+        let bytes = match variables.find(|(name, _)| name == "TYK_GW_HTTPSERVEROPTIONS_MAXREQUESTBODYSIZE") {
+            Some((_, variable)) => variable
+                .get("value")
+                .and_then(|value| value.as_str()?.parse().ok()),
+            None => Some(i64::from(self.max_request_bytes.unwrap_or_default())),
+        };
+        match bytes {
+            None => UploadBound::Unknown,
+            Some(..=0) => UploadBound::None,
+            Some(bytes) => UploadBound::Bytes(bytes.unsigned_abs()),
         }
     }
 

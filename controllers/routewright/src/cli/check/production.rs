@@ -21,7 +21,7 @@ const MAX_NAMED: usize = 10;
 struct GatewayContexts<'a> {
     gateway: Key,
     settings: ManagedSettings,
-    /// The Gateway's condition while its routes are near the memory limit.
+    /// The Gateway's condition while its routes or uploads may exhaust its memory.
     memory_low: Option<&'a Value>,
 }
 
@@ -119,11 +119,11 @@ fn list_managed<'a>(snapshot: &'a Snapshot, namespace: &str) -> Result<Vec<Gatew
 
 fn warn_of_memory(contexts: &GatewayContexts<'_>) -> Option<Link> {
     let subject = format!("Memory of Gateway {}", contexts.gateway);
-    Some(Link::warning(
-        subject,
-        "NearMemoryLimit",
-        contexts.memory_low?.text("message"),
-    ))
+    // The advice on the bound names all such Gateways in one finding.
+    let low = contexts
+        .memory_low
+        .filter(|low| low.text("reason") != "UnboundedUploads")?;
+    Some(Link::warning(subject, low.text("reason"), low.text("message")))
 }
 
 fn judge_replicas(operator: &Installation<'_>) -> Link {

@@ -88,6 +88,7 @@ fn sort_causes_first(conditions: &[Value]) -> Vec<&Value> {
     sorted.sort_by_key(|condition| match condition.text("type") {
         "Ready" | "Accepted" | RECONCILED => 0,
         "Programmed" | "WebsiteExposed" => 2,
+        MEMORY_LOW => 3,
         _ => 1,
     });
     sorted

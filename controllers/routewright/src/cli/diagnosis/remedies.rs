@@ -166,6 +166,8 @@ const REPLICA_STEPS: &[StepRow] = &[
 
 #[rustfmt::skip]
 const GATEWAY_STEPS: &[StepRow] = &[
+    ("UnboundedUploads", "", Plain, "Set spec.managed.maxRequestBytes of the OperatorContext, as the chart's values-production.yaml does."),
+    ("UploadsExceedMemory", "", Plain, "Raise spec.managed.resources.limits.memory of the OperatorContext, or lower its maxRequestBytes (chart: tyk.managed.settings)."),
     ("NearMemoryLimit", "", Plain, "Raise spec.managed.resources.limits.memory of the OperatorContext (chart: tyk.managed.settings)."),
     ("ListenersNotValid", "", Symptom, LISTENERS),
     ("Invalid", "gateway-namespaces", Plain, "Ask the owner of the GatewayClass to allow this namespace, or use another class."),
@@ -233,6 +235,7 @@ const ROUTE_STEPS: &[StepRow] = &[
     ("FilterNotFound", "tyk.policies.enabled", Plain, "Set tyk.policies.enabled of the chart."),
     ("FilterNotFound", "", Plain, "Create the AuthenticationFilter in the route's namespace, or correct its name in the route."),
     ("InvalidFilter", "", Plain, "Correct the field of the AuthenticationFilter that the message names."),
+    ("Bypassed", "the foreign rule", Plain, "Have the other namespace's rule removed, or name that namespace in the protected route's annotation routewright.dev/share-with-namespaces."),
     ("Bypassed", "", Plain, OPEN_RULE),
     ("AuthenticationRemoved", "", Plain, "Give the rule an AuthenticationFilter, with anonymous if it is meant to be open."),
     ("Outranked", "", Plain, "Delete the route that PartiallyInvalid names, or protect the path there."),

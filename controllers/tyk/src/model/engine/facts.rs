@@ -125,6 +125,8 @@ pub(in crate::model) struct GatewayFacts {
     pub(in crate::model) abilities: Abilities,
     /// Tyk's main port serves none of the listeners: a listener without `tyk_port` has no port in Tyk.
     pub(in crate::model) has_own_ports: bool,
+    /// A managed Tyk reads each body whole, to compare it with a bound.
+    pub(in crate::model) bounds_uploads: bool,
     /// The Gateway's owner lets routes pause.
     pub(in crate::model) allows_pause: bool,
     /// Every rule that reaches a backend must demand a credential.

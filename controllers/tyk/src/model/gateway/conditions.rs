@@ -99,6 +99,7 @@ pub(in crate::model) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &Cla
             observation: managed::find_observation(class, own),
             abilities: class.abilities,
             has_own_ports: own_plane.is_some() || entry.is_some_and(|entry| !entry.ports.is_empty()),
+            bounds_uploads: managed::bounds_uploads(class, own),
             allows_pause: gateway.allows_pause,
             requires_authentication: gateway.requires_authentication,
             allows_acme: gateway.allows_acme,

@@ -165,6 +165,11 @@ pub(in crate::model) fn find_observation(
     merge_settings(class, own).map_or(ObservationLevel::None, |settings| settings.choose_observation())
 }
 
+/// Whether a Gateway's managed Tyk refuses a body above some size.
+pub(in crate::model) fn bounds_uploads(class: &ClassFacts, own: Option<&OperatorContext>) -> bool {
+    merge_settings(class, own).is_some_and(|settings| settings.bounds_uploads())
+}
+
 /// Refuses a Gateway's own context with a mistake in `spec.managed.service`. The class's Service might admit more clients.
 pub(in crate::model) fn check_overrides<'a>(
     class: &ClassFacts,

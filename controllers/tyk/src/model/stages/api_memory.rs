@@ -74,6 +74,12 @@ fn estimate_document_kib(plan: &ApiPlan) -> usize {
     ((base.measure(plan.mount()) * DOCUMENT_FACTOR) >> 10) + operations * ATTACHED_OPERATION_KIB
 }
 
+/// Whether Tyk parses the bodies of an operation that has no `requestSizeLimit`.
+pub(super) fn validates_unbounded_bodies(plan: &ApiPlan) -> bool {
+    let contract = plan.base.as_ref().and_then(|base| base.contract.as_ref());
+    contract.is_some_and(|contract| contract.parses_unbounded_bodies(plan.mount()))
+}
+
 /// Whether the operations of a leaf have middleware.
 fn has_operations(plan: &ApiPlan, leaf: &Leaf, entrance: &Entrance) -> bool {
     let is_hop = matches!(entrance, Entrance::Hop(..));

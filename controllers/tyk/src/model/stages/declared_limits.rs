@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use reconcile_kit::Condition;
 use routewright_crds::authentication::AuthenticationFilterSpec;
 
-use super::unreached_operations::find_unreached;
+use super::{api_memory::validates_unbounded_bodies, unreached_operations::find_unreached};
 use crate::{
     access::authentication::{Authentication, find_exemption},
     model::{
+        engine::facts::GatewayAnswer,
         precedence::decision_lists::Decisions,
         route::{definition::CHOSEN_ADDRESS, draft::Offer},
     },
@@ -38,6 +39,7 @@ enum Limit {
     FormBodies,
     TokensInUrl,
     Streams,
+    BoundedStreams,
     WebSockets,
     GrpcCodecs,
     MirroredBodies,
@@ -61,6 +63,9 @@ enum Limit {
 
 const VALIDATED_BODIES: &str = "Tyk needs up to 40 times the size of a body to validate it, so a large one can end a Pod (give \
     the document a requestSizeLimit, or the Gateway a small maxRequestBytes)";
+const BOUNDED_STREAMS: &str = "the Gateway's maxRequestBytes makes Tyk read each gRPC call to its end first, so streams in both \
+    directions hang, as does reflection, and all messages of a client's stream count as one upload (serve such calls on a Gateway \
+    with maxRequestBytes: 0)";
 const UNASKED_CERTIFICATES: &str =
     "Tyk asks no client for the definition's clientCertificates (disable all extensions)";
 const CACHE_OFF: &str = "the definition's cache is off for a wildcard and without a hostname, because Tyk would give one host's \
@@ -146,6 +151,7 @@ impl Limit {
             Self::Batches => "the definition's batchProcessing has no effect (disable all extensions)",
             Self::ClientCertificates => UNASKED_CERTIFICATES,
             Self::ValidatedBodies => VALIDATED_BODIES,
+            Self::BoundedStreams => BOUNDED_STREAMS,
             Self::CacheOff => CACHE_OFF,
             Self::SharedCache => SHARED_CACHE,
             Self::ClientAddress => CHOSEN_ADDRESS,
@@ -182,7 +188,12 @@ pub(super) fn find_passing(offers: &[Offer], decisions: &Decisions) -> Passing {
 }
 
 /// Adds the condition to each accepted parent whose APIs meet a limit. `of_others` are its selectors that other routes write.
-pub(super) fn declare(verdict: &mut RouteVerdict, of_others: &[ApiPlan], passing: &Passing) {
+pub(super) fn declare(
+    verdict: &mut RouteVerdict,
+    of_others: &[ApiPlan],
+    passing: &Passing,
+    gateways: &BTreeMap<Key, GatewayAnswer>,
+) {
     for parent in &mut verdict.parents {
         if parent
             .conditions
@@ -198,7 +209,13 @@ pub(super) fn declare(verdict: &mut RouteVerdict, of_others: &[ApiPlan], passing
             .filter(|plan| plan.gateway == parent.gateway)
             .collect();
         let is_ranked = plans.iter().any(|plan| plan.ranked.is_some());
-        let limits = find_limits(&plans, passing.get(&parent.gateway).copied());
+        let mut limits = find_limits(&plans, passing.get(&parent.gateway).copied());
+        let is_bounded = gateways
+            .get(&parent.gateway)
+            .is_some_and(|one| one.facts.bounds_uploads);
+        if is_bounded && plans.iter().copied().any(carries_calls) {
+            limits.insert(Limit::BoundedStreams, "");
+        }
         let mut sentences: Vec<String> = limits
             .iter()
             .map(|(limit, path)| limit.describe(path, is_ranked))
@@ -217,6 +234,14 @@ pub(super) fn declare(verdict: &mut RouteVerdict, of_others: &[ApiPlan], passing
                 .push(Condition::new(LIMITED, true, "TykLimit", sentences.join("; ")));
         }
     }
+}
+
+/// An HTTPRoute carries gRPC calls to a backend that speaks h2c.
+fn carries_calls(plan: &ApiPlan) -> bool {
+    let leaf = plan.ranked.as_ref().and_then(|ranked| ranked.role.as_leaf());
+    leaf.is_some_and(|leaf| {
+        leaf.grpc.is_some() || (leaf.transport == Transport::H2c && leaf.mirroring.is_none())
+    })
 }
 
 /// Returns each limit with the first path that meets it.
@@ -442,12 +467,7 @@ fn judge_definition<'a>(plans: &[&'a ApiPlan], is_selected: bool) -> Vec<(Limit,
                 Limit::ClientCertificates,
                 is_ranked && needs.has_client_certificates,
             ),
-            (
-                Limit::ValidatedBodies,
-                base.contract
-                    .as_ref()
-                    .is_some_and(|own| own.parses_unbounded_bodies(plan.mount())),
-            ),
+            (Limit::ValidatedBodies, validates_unbounded_bodies(plan)),
             (Limit::CacheOff, needs.caches && !plan.caches()),
             (Limit::SharedCache, plan.caches() && admits_strangers(plan)),
             (Limit::ClientAddress, needs.has_address_lists),

@@ -7,17 +7,24 @@ use std::{
 
 use reconcile_kit::Condition;
 
-use super::api_memory::{IDLE_KIB, PLAIN_KIB, estimate_kib};
+use super::{
+    api_memory::{IDLE_KIB, PLAIN_KIB, estimate_kib, validates_unbounded_bodies},
+    upload_memory::judge_uploads,
+};
 use crate::{
-    model::{common::maps::set_entry, engine::facts::GatewayAnswer, ranked::shared_apis::plan_shared},
+    model::{
+        common::maps::set_entry,
+        engine::facts::{Fault, GatewayAnswer},
+        ranked::shared_apis::plan_shared,
+    },
     objects::Key,
     verdict::{
-        CacheUse, PlaneDemand, RouteVerdict,
+        ApiPlan, CacheUse, PlaneDemand, RouteVerdict,
         shared::{MemoryEstimate, SharedUse},
     },
 };
 
-/// The type of the condition that a Gateway has while its routes are near the memory limit.
+/// The type of the condition that a Gateway has while its routes or uploads may exhaust its memory.
 pub const MEMORY_LOW: &str = "routewright.dev/MemoryLow";
 /// The share of the limit from which a Gateway warns. Requests need the rest.
 const WARNING_PERCENT: u64 = 80;
@@ -30,6 +37,8 @@ struct GatewayLoad {
     caches: u64,
     /// KiB by namespace.
     memory: BTreeMap<String, u64>,
+    /// The number of APIs that validate bodies of any size, by namespace.
+    validators: BTreeMap<String, u64>,
 }
 
 impl GatewayLoad {
@@ -60,22 +69,19 @@ impl Loads {
         sign: i64,
         changed: &mut BTreeSet<Key>,
     ) {
-        let written = verdict.apis.iter();
-        let written = written.map(|plan| {
-            (
-                &plan.gateway,
-                plan.find_shared_use(),
-                estimate_kib(plan),
-                plan.caches(),
-            )
-        });
-        let kept = verdict.keep.keys();
-        let kept = kept.map(|gateway| (gateway, Some(SharedUse::Unknown), PLAIN_KIB, false));
-        for (gateway, used, kib, caches) in written.chain(kept) {
+        let written = verdict.apis.iter().map(|plan| (&plan.gateway, Some(plan)));
+        let kept = verdict.keep.keys().map(|gateway| (gateway, None));
+        for (gateway, plan) in written.chain(kept) {
             let load = self.0.entry(gateway.clone()).or_default();
+            let kib = plan.map_or(PLAIN_KIB, estimate_kib);
             add_to(&mut load.memory, route.namespace.clone(), sign * i64::from(kib));
-            load.caches = load.caches.saturating_add_signed(sign * i64::from(caches));
-            if let Some(used) = used {
+            if plan.is_some_and(ApiPlan::caches) {
+                load.caches = load.caches.saturating_add_signed(sign);
+            }
+            if plan.is_some_and(validates_unbounded_bodies) {
+                add_to(&mut load.validators, route.namespace.clone(), sign);
+            }
+            if let Some(used) = plan.map_or(Some(SharedUse::Unknown), ApiPlan::find_shared_use) {
                 add_to(&mut load.uses, used, sign);
             }
             if load.memory.is_empty() {
@@ -95,10 +101,11 @@ impl Loads {
         {
             Arc::make_mut(plane).cache = load.find_cache_use();
         }
-        let limit = match &verdict.demand {
-            PlaneDemand::Deploy(plane) => plane.settings.tyk.find_memory_limit(),
+        let settings = match &verdict.demand {
+            PlaneDemand::Deploy(plane) => Some(&plane.settings),
             PlaneDemand::None | PlaneDemand::Keep => None,
         };
+        let limit = settings.and_then(|settings| settings.tyk.find_memory_limit());
         verdict
             .conditions
             .retain(|condition| condition.type_ != MEMORY_LOW);
@@ -114,19 +121,30 @@ impl Loads {
                     .unwrap_or_default(),
             }
         });
-        let warning = verdict.memory.as_ref().and_then(|estimate| warn(estimate, load));
+        let (memory, validator) = (
+            verdict.memory.as_ref(),
+            load.validators.keys().next().map(String::as_str),
+        );
+        let of_routes = memory.and_then(|estimate| judge_routes(estimate, load));
+        let of_uploads =
+            settings.and_then(|settings| judge_uploads(settings.find_upload_bound(), memory, validator));
+        // One condition has both warnings, because the status of a Gateway holds only eight.
+        let (reasons, messages): (Vec<_>, Vec<_>) = of_routes.into_iter().chain(of_uploads).unzip();
+        let warning = reasons
+            .first()
+            .map(|reason| Condition::new(MEMORY_LOW, true, reason, messages.join("; ")));
         verdict.conditions.extend(warning);
     }
 }
 
-fn warn(
+fn judge_routes(
     MemoryEstimate {
         needed,
         limit,
         costliest,
     }: &MemoryEstimate,
     load: &GatewayLoad,
-) -> Option<Condition> {
+) -> Option<Fault> {
     if needed * 100 < limit * WARNING_PERCENT {
         return None;
     }
@@ -141,5 +159,5 @@ fn warn(
          OperatorContext, or move routes to another Gateway",
         share.unwrap_or_default()
     );
-    Some(Condition::new(MEMORY_LOW, true, "NearMemoryLimit", message))
+    Some(("NearMemoryLimit", message))
 }

@@ -12,3 +12,4 @@ pub(super) mod loads;
 mod planning;
 pub(super) mod recompute;
 mod unreached_operations;
+mod upload_memory;

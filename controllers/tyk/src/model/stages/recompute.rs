@@ -315,7 +315,7 @@ impl Model {
                 let passing = declared_limits::find_passing(&offers, &self.decisions);
                 let verdict = Arc::make_mut(&mut answer.verdict);
                 let of_others = selectors::add_fronts(verdict, offers, &self.decisions);
-                declared_limits::declare(verdict, &of_others, &passing);
+                declared_limits::declare(verdict, &of_others, &passing, &self.answers.gateways);
                 if let Some(route) = self.store.routes.get(&key) {
                     bypass_report::report_bypasses(verdict, route, self.answers.bypasses.list_bypasses(&key));
                 }

@@ -6,7 +6,7 @@ use super::fixtures::*;
 use crate::{
     Settings,
     installation::extension::Extensions,
-    model::{MEMORY_LOW, Model},
+    model::{LIMITED, MEMORY_LOW, Model},
     objects::{
         Gateway, Kind, OperatorContext, Secret, managed::ReportedReadiness, observation::ObservationLevel,
     },
@@ -406,7 +406,7 @@ fn a_gateway_warns_before_its_routes_reach_the_memory_limit_and_refuses_none() {
     let limit = |memory: Value| {
         context_with(
             "class",
-            json!({"managed": {"resources": {"limits": {"memory": memory}}}}),
+            json!({"managed": {"resources": {"limits": {"memory": memory}}, "maxRequestBytes": 1000}}),
         )
     };
     let mut world = deployed().with(limit(json!("0.125Gi")));
@@ -451,4 +451,81 @@ fn a_gateway_warns_before_its_routes_reach_the_memory_limit_and_refuses_none() {
         ),
         (None, "")
     );
+}
+
+#[test]
+fn a_gateway_warns_with_figures_unless_its_memory_holds_ten_uploads() {
+    let limited = |memory: &str, bound: u32| json!({"resources": {"limits": {"memory": memory}}, "maxRequestBytes": bound});
+    let with_variable = |field: &str, value: Value| {
+        let mut settings = limited("512Mi", 1000);
+        settings["env"] = json!([{"name": "TYK_GW_HTTPSERVEROPTIONS_MAXREQUESTBODYSIZE", field: value}]);
+        settings
+    };
+    let unbounded = |part| Some(("UnboundedUploads", part));
+    let exceeds = |part| Some(("UploadsExceedMemory", part));
+    for (settings, wanted) in [
+        (json!({}), unbounded("the memory of a node")),
+        (
+            limited("512Mi", 0),
+            unbounded("512 MiB with one upload of about 44 MiB"),
+        ),
+        (
+            limited("512Mi", 10 << 20),
+            exceeds("1000 MiB, 10 times their size, and the routes leave 432 MiB"),
+        ),
+        (limited("1079Mi", 10 << 20), exceeds("to 1080Mi")),
+        (limited("1080Mi", 10 << 20), None),
+        (
+            limited("64Mi", 0),
+            Some(("NearMemoryLimit", "uploads have no bound")),
+        ),
+        (json!({"maxRequestBytes": 10 << 20}), None),
+        (with_variable("value", json!("-1")), unbounded("512 MiB")),
+        (
+            with_variable("value", json!(i64::MAX.to_string())),
+            exceeds("512 MiB"),
+        ),
+        (
+            with_variable("valueFrom", json!({"configMapKeyRef": {"name": "a", "key": "b"}})),
+            None,
+        ),
+    ] {
+        let world = deployed().with(context_with("class", json!({"managed": settings})));
+        let found = world.edge().conditions.iter().find(|one| one.type_ == MEMORY_LOW);
+        assert_eq!(
+            found.map(|one| one.reason),
+            wanted.map(|(reason, _)| reason),
+            "{settings}"
+        );
+        assert!(
+            found
+                .zip(wanted)
+                .is_none_or(|(one, (_, part))| one.message.contains(part)),
+            "{found:?}"
+        );
+    }
+}
+
+#[test]
+fn a_route_for_calls_reports_the_bound_for_as_long_as_its_gateway_has_one() {
+    let mut world = deployed().with(route("shop", &["shop.test"]));
+    let h2c = Some("kubernetes.io/h2c");
+    for (protocol, bound, is_reported) in [
+        (None, 1000, false),
+        (h2c, 1000, true),
+        (h2c, 0, false),
+        (h2c, 1, true),
+    ] {
+        let mut backend = service("shop", "web", &[80]);
+        backend.ports[0].app_protocol = protocol.map(str::to_owned);
+        world.put(backend);
+        world.put(context_with(
+            "class",
+            json!({"managed": {"maxRequestBytes": bound}}),
+        ));
+        let mut conditions = world.route("shop").parents[0].conditions.iter();
+        let has_limit =
+            conditions.any(|one| one.type_ == LIMITED && one.message.contains("BoundedStreams: "));
+        assert_eq!(has_limit, is_reported, "{protocol:?}, {bound}");
+    }
 }

@@ -50,6 +50,12 @@ tyk:
   sessions:
     # Keep the API keys of TykSessions in Tyk. Implies `tyk.policies.enabled`. Lets the operator create Secrets in all namespaces.
     enabled: false
+  hostnameOwners:
+    # Refuse, by a ValidatingAdmissionPolicy, a route or ListenerSet for a Gateway of another namespace, unless the labels
+    # `hostnames.routewright.dev/<domain>=true` of its own Namespace allow each of its hostnames.
+    enabled: false
+    # Namespaces of the Gateways that this covers, in addition to `tyk.managed.gatewayNamespaces`. One of the two must be set.
+    gatewayNamespaces: []
   managed:
     # Run a Tyk for each Gateway of the class `tyk.managed.className`. Implies `tyk.enabled`, `crds.tyk.enabled`, and all
     # extensions unless `tyk.extensions` lists some. Lets the operator write Deployments, Services and Secrets in all namespaces.
@@ -62,6 +68,9 @@ tyk:
     replicas: 2
     # Base URL of an OTLP/HTTP receiver for the metrics of requests, e.g. `http://collector.monitoring:4318`; none when empty.
     otlpEndpoint: ""
+    # `spec.clientAddress` of that OperatorContext. `{trustedProxies: 0}` removes the forwarding headers of clients, and a higher
+    # number trusts that many proxies before the Gateway. The headers pass when empty.
+    clientAddress: {}
     # Further fields of `spec.managed` in that OperatorContext, such as `image` and `serviceType`.
     settings: {}
 

@@ -17,6 +17,10 @@
 {{- end }}
 {{- /* Server-side apply refuses an upgrade that empties the map. Zero replicas mean the same as no number. */}}
 {{- $_ := set $context.spec "managed" (default (dict "replicas" 0) $settings) }}
+{{- include "routewright.prune" .Values.tyk.managed.clientAddress }}
+{{- with .Values.tyk.managed.clientAddress }}
+{{- $_ := set $context.spec "clientAddress" . }}
+{{- end }}
 {{- $annotations := deepCopy .Values.commonAnnotations }}
 {{- with include "routewright.unknownSettings" . }}
 {{- $_ := set $annotations "routewright.dev/unknown-settings" . }}

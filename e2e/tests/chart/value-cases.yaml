@@ -177,6 +177,9 @@
     tyk.managed.replicas: {set: 5, at: [OperatorContext/spec/managed/replicas]}
     tyk.managed.otlpEndpoint: {set: "http://collector.obs:4318", at: [OperatorContext/spec/managed/telemetry/endpoint]}
     tyk.managed.settings: {set: {serviceType: NodePort}, at: [OperatorContext/spec/managed]}
+    tyk.managed.clientAddress: {set: {trustedProxies: 0}, at: [OperatorContext/spec/clientAddress]}
+    tyk.hostnameOwners.enabled: {set: true, at: [ValidatingAdmissionPolicyBinding/spec/validationActions], has: [Deny]}
+    tyk.hostnameOwners.gatewayNamespaces: {set: [b, c], at: [ValidatingAdmissionPolicy/spec/variables/0/expression], has: '["a","b","c"]'}
 
 # The default of tyk.managed.replicas does not hide a number in the settings.
 - base: {tyk: {managed: {enabled: true}}}

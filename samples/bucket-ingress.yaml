@@ -15,7 +15,7 @@ spec:
   websiteExposure:
     # Without `hostnames`: <globalAlias><webApi.rootDomain>, here docs.web.example.com.
     backendRef:
-      # CHANGE ME: the Service in front of Garage's web port. Needed because a connect-only cluster has none of its own.
+      # CHANGE ME: the Service in front of Garage's web port.
       name: garage
       port: 3902
     ingress:

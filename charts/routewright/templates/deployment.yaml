@@ -36,7 +36,7 @@
 - {name: ALLOWED_HTTPROUTE_ANNOTATION_PREFIXES, value: {{ join "," .Values.guards.allowedHTTPRouteAnnotationPrefixes | quote }}}
 - {name: ALLOWED_LABEL_PREFIXES, value: {{ join "," .Values.guards.allowedLabelPrefixes | quote }}}
 {{- if .Values.guards.allowEmptyOnDelete }}
-- {name: ALLOW_EMPTY_ON_DELETE, value: "true"}
+- {name: ALLOW_EMPTY_ON_DELETE, value: {{ .Values.guards.allowEmptyOnDelete | quote }}}
 {{- end }}
 {{- if .Values.guards.allowedFilterKinds }}
 - {name: ALLOWED_FILTER_KINDS, value: {{ join "," .Values.guards.allowedFilterKinds | quote }}}

@@ -59,8 +59,19 @@ fn a_path_takes_a_jwt_or_a_key() {
     on_each_tyk(&json!({}), |site| {
         site.server
             .create(build_filter("shop/login", issuer.build_spec("{}")));
+        // The filter of the quick start reads another header.
         site.server
-            .create(build_filter("shop/keys", yaml("{apiKey: {header: X-Api-Key}}")));
+            .create(build_filter("shop/keys", yaml("{apiKey: {}}")));
+        let section = read_section("mixed-access", "Accept a JWT or a key");
+        site.server.create(yaml(
+            section
+                .split("```yaml\n")
+                .nth(1)
+                .unwrap()
+                .split("```")
+                .next()
+                .unwrap(),
+        ));
         follow_recipe(site, "Accept a JWT or a key");
         site.server.create(build_policy("shop/gold", &["shop"]));
         let (key, token) = (site.add_generated("ada"), issuer.sign("{}"));

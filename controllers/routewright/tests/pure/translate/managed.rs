@@ -112,3 +112,42 @@ fn a_context_that_also_has_a_connection_is_judged_by_that_connection() {
     let (code, answer, notes) = translate(&[CLASS, &context], &[]);
     assert_eq!((code, notes.as_str()), (0, ""), "{answer}");
 }
+
+#[test]
+fn the_production_values_fit_until_bodies_are_validated_and_a_grpc_route_reports_their_bound() {
+    const CALLS: &str = "{apiVersion: gateway.networking.k8s.io/v1, kind: GRPCRoute, metadata: {name: calls, namespace: shop},
+        spec: {parentRefs: [{name: public, namespace: tyk}], hostnames: [rpc.test], rules: [{backendRefs: [{name: web, port: 80}]}]}}";
+    const PODS: &str = "{apiVersion: discovery.k8s.io/v1, kind: EndpointSlice, addressType: IPv4, ports: [{port: 3000}],
+        metadata: {name: web, namespace: shop, labels: {kubernetes.io/service-name: web}}, endpoints: [{addresses: [192.0.2.1]}]}";
+    const DOCUMENT: &str = r#"{apiVersion: v1, kind: ConfigMap, metadata: {name: api, namespace: shop}, data: {api: "{openapi: 3.0.3,
+        info: {title: a, version: a}, paths: {/orders/new: {post: {requestBody: {content: {application/json: {schema: {type: object}}}}}}}}"}}"#;
+    const DEFINITION: &str =
+        "{apiVersion: tyk.tyk.io/v1alpha1, kind: TykOasApiDefinition, metadata: {name: api, namespace: shop},
+        spec: {tykOAS: {configmapRef: {name: api, keyName: api}}, openAPI: {validateRequests: true},
+        targetRefs: [{group: gateway.networking.k8s.io, kind: HTTPRoute, name: shop}]}}";
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../charts/routewright/values-production.yaml");
+    let values: Value = serde_saphyr::from_str(&fs::read_to_string(file).unwrap()).unwrap();
+    let context = build_context(&json!({"managed": values["tyk"]["managed"]["settings"]}).to_string());
+    let warnings = [
+        "MemoryLow",
+        "4000 MiB, 40 times their size",
+        "as in namespace shop",
+        "BoundedStreams: ",
+    ];
+    for (more, wanted) in [
+        (&[][..], [false; 4]),
+        (&[DOCUMENT, DEFINITION], [true, true, true, false]),
+        (&[CALLS, PODS], [false, false, false, true]),
+    ] {
+        let (code, answer, notes) = translate(
+            &[&[CLASS, &context], more].concat(),
+            &["--extensions", "all,grpc-routes"],
+        );
+        let statuses = answer["statuses"].to_string();
+        assert_eq!(
+            (code, warnings.map(|part| statuses.contains(part))),
+            (0, wanted),
+            "{statuses}\n{notes}"
+        );
+    }
+}

@@ -44,7 +44,7 @@ async fn the_quick_starts_lead_from_an_empty_cluster_to_a_fetched_page_and_a_ser
         let no_address = Step::of_command(
             "test -z \"$(kubectl -n projectcontour get service envoy -o jsonpath='{.status.loadBalancer.ingress}')\"",
         );
-        let all = [session.clone(), vec![no_address, delete_route.clone(), clean_up]].concat();
+        let all = [session.clone(), vec![no_address, build_readme_step(), delete_route.clone(), clean_up]].concat();
         // Then each step prints what its page promises
         let finished = bare::follow(s.cluster, &all).await?;
         for line in [
@@ -79,6 +79,26 @@ async fn the_quick_starts_lead_from_an_empty_cluster_to_a_fetched_page_and_a_ser
         s.cluster.kubectl(["get", "crd"].into_iter().chain(crds)).map(drop)
     })
     .await;
+}
+
+/// Applies the README's bucket as it is printed, and expects the page of the quick start.
+fn build_readme_step() -> Step {
+    let readme = fs::read_to_string(repository().join("README.md")).unwrap();
+    let (bucket, _) = readme
+        .split("```yaml\n")
+        .nth(1)
+        .unwrap()
+        .split_once("```")
+        .unwrap();
+    Step {
+        heading: "the bucket of the README".to_owned(),
+        commands: vec![
+            format!("kubectl apply -f - <<'END'\n{bucket}END"),
+            "kubectl -n storage wait garagebucket/docs --for=condition=WebsiteExposed --timeout=2m".to_owned(),
+            "curl -fs --retry 60 --retry-delay 1 --retry-all-errors -H 'Host: docs.web.example.com' http://127.0.0.1:8888/".to_owned(),
+        ],
+        promised: vec!["<h1>It works</h1>".to_owned()],
+    }
 }
 
 /// Compares a session with its page, or records the session if `UPDATE_DOCS` is set.

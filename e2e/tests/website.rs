@@ -22,10 +22,14 @@ async fn the_bucket_of_the_readme_becomes_a_page() {
         let _operator = Operator::pod(s.cluster, values).await?;
         kubectl(&format!("create secret generic garage-admin --from-literal=admin-token={}", garage.token()))?;
         s.cluster.apply(&read("samples/garage-cluster.yaml"))?;
-        // When the README's bucket is applied as it stands, and gets a page
+        // When the README's bucket replaces that of the quick start, each with the class of Traefik, and gets a page
         let readme = read("README.md");
-        s.cluster.apply(readme.split("```yaml\n").nth(1).unwrap().split("```").next().unwrap())?;
-        kubectl("wait garagebucket/docs --for=condition=WebsiteExposed --timeout=180s")?;
+        let printed = readme.split("```yaml\n").nth(1).unwrap().split("```").next().unwrap();
+        for bucket in [&read("samples/bucket-ingress.yaml"), printed] {
+            assert!(bucket.contains("ingressClassName: contour"), "{bucket}");
+            s.cluster.apply(&bucket.replace("contour", "traefik"))?;
+            kubectl("wait garagebucket/docs --for=condition=WebsiteExposed --timeout=180s")?;
+        }
         garage.put_page("docs", "<h1>docs</h1>").await?;
         // Then its host serves the page, and no other host does
         let fetch = |host| s.cluster.fetch(host, address, 80, "/");

@@ -119,6 +119,14 @@ pub async fn load_for_tyk(cluster: &'static Cluster) -> Result<()> {
 /// When an image cannot be made or loaded.
 pub async fn load_for_managed(cluster: &'static Cluster) -> Result<()> {
     cluster.load_part(Part::Echo).await?;
+    load_data_plane(cluster).await
+}
+
+/// Like [`load_for_managed`], without the application.
+///
+/// # Errors
+/// When an image cannot be made or loaded.
+pub async fn load_data_plane(cluster: &'static Cluster) -> Result<()> {
     let which = Which::given()?.unwrap_or(Which::Double);
     let settings = tyk_managed::load_images(cluster, which).await?;
     // Without a local image, the nodes pull Valkey.

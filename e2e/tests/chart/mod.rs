@@ -5,6 +5,7 @@ mod admission;
 mod assets;
 mod combinations;
 mod documents;
+mod hostname_owners;
 mod image;
 mod keys;
 mod life;

@@ -120,6 +120,11 @@ fn no_value_is_without_a_test() {
 /// Values that render every template.
 fn everything() -> Value {
     let mut values = json!({"hooksRunBy": "argocd", "replicaCount": 2});
+    set(
+        &mut values,
+        "tyk.hostnameOwners.gatewayNamespaces",
+        &json!(["tyk"]),
+    );
     let switches = value_paths()
         .into_iter()
         .filter(|path| path.ends_with(".enabled"));

@@ -1,0 +1,145 @@
+//! Two clients, each of which claims the other's address in every forwarding header.
+
+use std::collections::BTreeSet;
+
+use routewright_e2e::Result;
+use routewright_e2e::base::net::Answer;
+use routewright_e2e::base::sh;
+use routewright_e2e::tools::image;
+use serde_json::{Value, json};
+
+use super::{FILES_HOST, PublicGateway};
+use crate::chart::release::blocking;
+use crate::tyk_access::tally;
+
+/// Enough for the Service to choose each Pod of Tyk.
+const REQUESTS: usize = 30;
+const RATE: usize = 5;
+
+/// A Pod that sends requests.
+struct Client {
+    gateway: PublicGateway,
+    name: &'static str,
+    address: String,
+}
+
+impl Client {
+    fn start(gateway: PublicGateway, name: &'static str) -> Result<Self> {
+        gateway.kubectl(&format!("-n files run {name} --image={}", image::TESTAPP))?;
+        gateway.kubectl(&format!(
+            "-n files wait pod/{name} --for=condition=Ready --timeout=3m"
+        ))?;
+        let address = gateway.kubectl(&format!("-n files get pod {name} -o jsonpath={{.status.podIP}}"))?;
+        Ok(Self {
+            gateway,
+            name,
+            address,
+        })
+    }
+
+    /// Sends each request on a connection of its own.
+    fn ask_as(&self, other: &Self, path: &str) -> Result<Vec<Answer>> {
+        let forged = &other.address;
+        let request = format!(
+            "GET {path} HTTP/1.1\r\nHost: {FILES_HOST}\r\nConnection: close\r\nX-Real-IP: {forged}\r\n\
+             X-Forwarded-For: {forged}\r\nx-forwarded-for: {forged}, {forged}\r\nForwarded: for={forged};host=forged\r\n\
+             X-Forwarded-Host: forged\r\nX-Forwarded-Proto: forged\r\nX-Forwarded-Port: forged\r\nX-Forwarded-Prefix: /forged\r\n\r\n"
+        );
+        let input = format!("{}:80 {}\n{request}", self.gateway.address, request.len());
+        let words = ["-n", "files", "exec", "-i", self.name, "--", "/app", "relay"];
+        let output = sh::run_with_input(
+            self.gateway.cluster.kubectl_command(words)?,
+            &input.repeat(REQUESTS),
+        )?;
+        let (mut rest, mut answers) = (output.as_str(), Vec::new());
+        while let Some((line, after)) = rest.split_once('\n') {
+            let (answer, after) = after.split_at(line.strip_prefix("ok ").expect(rest).parse().unwrap());
+            answers.push(Answer::parse(answer.as_bytes())?);
+            rest = after;
+        }
+        Ok(answers)
+    }
+
+    /// Checks what the backend saw. Returns the Pod of Tyk that called it.
+    fn check_echo(&self, other: &Self, answer: &Answer) -> String {
+        let echo: Value = serde_json::from_slice(&answer.body).unwrap();
+        let headers = echo["headers"].to_string();
+        let mut words = headers.split(|c: char| !c.is_ascii_alphanumeric() && c != '.');
+        assert!(
+            !words.any(|word| word == "forged" || word == other.address),
+            "{headers}"
+        );
+        assert_eq!(
+            echo["headers"]["X-Forwarded-For"],
+            json!([self.address]),
+            "{headers}"
+        );
+        echo["remote"]
+            .as_str()
+            .unwrap()
+            .rsplit_once(':')
+            .unwrap()
+            .0
+            .to_owned()
+    }
+}
+
+/// Serves the path `/NAME` behind a LimitFilter.
+fn add_limit(gateway: PublicGateway, name: &str, spec: &Value) -> Result<()> {
+    let metadata = json!({"name": name, "namespace": "files"});
+    let filter = json!({"apiVersion": "routewright.dev/v1alpha1", "kind": "LimitFilter", "metadata": metadata, "spec": spec});
+    gateway.cluster.apply(&filter.to_string())?;
+    gateway.kubectl(&format!(
+        "-n files wait limitfilter/{name} --for=condition=Accepted --timeout=3m"
+    ))?;
+    let rule = json!({
+        "matches": [{"path": {"value": format!("/{name}")}}],
+        "filters": [{"type": "ExtensionRef", "extensionRef": {"group": "routewright.dev", "kind": "LimitFilter", "name": name}}],
+        "backendRefs": [{"name": "web", "port": 80}],
+    });
+    let route = json!({
+        "apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute", "metadata": metadata,
+        "spec": {"parentRefs": [{"name": "public", "namespace": "tyk"}], "hostnames": [FILES_HOST], "rules": [rule]},
+    });
+    gateway.cluster.apply(&route.to_string())?;
+    gateway.await_accepted("files", name)
+}
+
+/// The lists and the rates hold over both Pods, and the backend sees only the true address.
+pub(super) async fn forge_headers(gateway: PublicGateway) -> Result<()> {
+    blocking(move || {
+        let (office, guest) = (
+            Client::start(gateway, "office")?,
+            Client::start(gateway, "guest")?,
+        );
+        let range = [format!("{}/32", office.address)];
+        let [each, shared] =
+            ["Address", "Route"].map(|by| json!({"rate": {"requests": RATE, "per": "24h", "by": by}}));
+        for (name, limit, passed, refusal) in [
+            ("open", None, [REQUESTS, REQUESTS], 0),
+            ("allow", Some(json!({"allow": range})), [REQUESTS, 0], 403),
+            ("deny", Some(json!({"deny": range})), [0, REQUESTS], 403),
+            ("each", Some(each), [RATE, RATE], 429),
+            ("shared", Some(shared), [RATE, 0], 429),
+        ] {
+            if let Some(spec) = limit {
+                add_limit(gateway, name, &spec)?;
+            }
+            for (client, other, passed) in [(&office, &guest, passed[0]), (&guest, &office, passed[1])] {
+                let answers = client.ask_as(other, &format!("/{name}"))?;
+                let wanted = (0..REQUESTS).map(|number| if number < passed { 200 } else { refusal });
+                assert_eq!(
+                    tally(answers.iter().map(|one| one.status)),
+                    tally(wanted),
+                    "{} on /{name}",
+                    client.name
+                );
+                let echoes = answers.iter().filter(|one| one.status == 200);
+                let pods: BTreeSet<_> = echoes.map(|one| client.check_echo(other, one)).collect();
+                assert!(passed < REQUESTS || pods.len() == 2, "{pods:?}");
+            }
+        }
+        Ok(())
+    })
+    .await
+}

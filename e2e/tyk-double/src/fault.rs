@@ -27,6 +27,7 @@ pub(crate) enum Wrong {
 pub struct Fault {
     method: String,
     prefix: String,
+    text: String,
     skip: usize,
     times: usize,
     pub(crate) wrong: Wrong,
@@ -39,10 +40,17 @@ impl Fault {
         Self {
             method: method.to_owned(),
             prefix: prefix.to_owned(),
+            text: String::new(),
             skip: 0,
             times: 1,
             wrong: Wrong::Status(500, "a fault of the test".to_owned()),
         }
+    }
+
+    /// Takes only the requests whose body holds this text.
+    pub fn containing(mut self, text: &str) -> Self {
+        self.text = text.to_owned();
+        self
     }
 
     /// Lets `number` matching requests pass before the fault starts.
@@ -105,9 +113,9 @@ impl Fault {
     }
 
     /// Whether this request is one of them; counts it.
-    fn takes(&mut self, method: &str, path: &str) -> bool {
+    fn takes(&mut self, method: &str, path: &str, body: &[u8]) -> bool {
         let fits = (self.method.is_empty() || self.method == method) && path.starts_with(&self.prefix);
-        if !fits || self.times == 0 {
+        if !fits || self.times == 0 || !String::from_utf8_lossy(body).contains(&self.text) {
             return false;
         }
         if self.skip > 0 {
@@ -122,10 +130,10 @@ impl Fault {
 }
 
 /// The first fault that takes a request; those that are used up go.
-pub(crate) fn take(faults: &mut Vec<Fault>, method: &str, path: &str) -> Option<Wrong> {
+pub(crate) fn take(faults: &mut Vec<Fault>, method: &str, path: &str, body: &[u8]) -> Option<Wrong> {
     let mut found = None;
     for fault in faults.iter_mut() {
-        if fault.takes(method, path) && found.is_none() {
+        if fault.takes(method, path, body) && found.is_none() {
             found = Some(fault.wrong.clone());
             break;
         }
@@ -141,7 +149,7 @@ mod tests {
     #[test]
     fn a_fault_takes_the_requests_that_it_names() {
         let mut faults = vec![Fault::on("POST", "/tyk/apis").skip(1).times(2).hang()];
-        let mut ask = |method: &str, path: &str| take(&mut faults, method, path).is_some();
+        let mut ask = |method: &str, path: &str| take(&mut faults, method, path, b"").is_some();
         let asked = [
             ("GET", "/tyk/apis"),
             ("POST", "/tyk/certs"),

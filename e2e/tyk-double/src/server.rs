@@ -364,6 +364,11 @@ pub(crate) async fn control(shared: Arc<Shared>, request: Request<Bytes>) -> Res
         .uri
         .path_and_query()
         .map_or_else(String::new, |whole| whole.as_str().to_owned());
+    // Health checks come by the clock, so they neither appear in the journal nor use up a fault.
+    if path == "/hello" && shared.settings.behind.is_none() {
+        let _ = shared.frozen.subscribe().wait_for(|frozen| !*frozen).await;
+        return Ok(gateway::health(false));
+    }
     let number = locked(&shared.journal).begin(head.method.as_str(), &path);
     let body = body.to_vec();
     locked(&shared.journal).sends(number, document::id_of(&body));
@@ -431,7 +436,7 @@ async fn worked(
     if !shared.settings.latency.is_zero() {
         tokio::time::sleep(shared.settings.latency).await;
     }
-    let wrong = fault::take(&mut locked(&shared.faults), &request.method, &path);
+    let wrong = fault::take(&mut locked(&shared.faults), &request.method, &path, &request.body);
     let error = |status: u16, message: String| match shared.settings.mode {
         Mode::Gateway => Reply::error(status, message),
         Mode::Dashboard => Reply::refusal(status, message),

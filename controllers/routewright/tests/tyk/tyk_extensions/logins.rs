@@ -19,10 +19,13 @@ const CONSENT: &str = "routewright.dev/allow-login-services";
 const DEMANDS: &str = "routewright.dev/Authentication";
 const DELEGATED: &str = "Delegated: rule 0: a login (Service shop/login, which Tyk does not check)";
 
-fn add_login(site: &Operated) {
-    for object in service("shop/login", &Echo::start("login").authority) {
+/// Returns the login's address.
+fn add_login(site: &Operated) -> String {
+    let authority = Echo::start("login").authority;
+    for object in service("shop/login", &authority) {
         site.server.create(object);
     }
+    authority
 }
 
 fn lead_to_login(paths: &[&str]) -> Value {
@@ -186,7 +189,7 @@ fn add_login_while_kept(site: &Operated, filters: &str, keep: fn(&Operated)) {
     assert_eq!(site.get_path("/a", &[]).name_backend(), "login");
 }
 
-fn lose_context(site: &Operated) {
+pub(super) fn lose_context(site: &Operated) {
     name_class_context(site, "typo");
     let read = || json!(site.server.get("HTTPRoute", "shop", "shop")).to_string();
     await_text("true", || read().contains(r#""False""#).to_string());
@@ -206,11 +209,13 @@ fn a_kept_api_stays_only_if_it_leads_to_the_login() {
 #[test]
 fn an_open_api_closes_if_tyk_refuses_the_document_of_its_login() {
     let site = &Operated::begin(None, &json!({}));
-    add_login(site);
+    let login = add_login(site);
     site.add_rules("shop", build_rules(&["/a"]));
     site.await_condition("shop", "Accepted", "Accepted");
     if let Tyk::StandIn(running) = &site.tyk {
-        running.inject(Fault::on("POST", "/tyk/apis/oas").status(400, "refused"));
+        // The Gateway's own APIs may still be on their way, and must not use up the fault.
+        let writes = Fault::on("", "/tyk/apis/oas").containing(&login);
+        running.inject(writes.always().status(400, "refused"));
     }
     edit_route(site, json!({LOGIN: "login"}), &lead_to_login(&["/a"]));
     site.await_warning("PathsClosed", "HTTPRoute", "/a");

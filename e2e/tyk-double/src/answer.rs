@@ -7,18 +7,17 @@ use crate::{
     call::Memory,
     compiled_api::{Override, Program},
     headers::Lines,
-    jwt,
+    jwt, limits,
 };
 
 /// Builds an error of the gateway, as the document wants it to look.
 pub(crate) fn error(program: &Program, memory: &Memory, status: u16, message: &str) -> Response<Bytes> {
-    flagged_error(
-        program,
-        memory,
-        status,
-        message,
-        jwt::find_flag((status, message)),
-    )
+    let flag = match (status, message) {
+        limits::SPENT_RATE => "RLT",
+        limits::SPENT_QUOTA => "QEX",
+        other => jwt::find_flag(other),
+    };
+    flagged_error(program, memory, status, message, flag)
 }
 
 /// The same for an error that has one of Tyk's flags, such as `UCF` for a refused connection.

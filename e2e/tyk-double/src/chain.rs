@@ -6,6 +6,7 @@ use bytes::Bytes;
 use http::{Method, Response};
 
 use crate::{
+    addresses,
     answer::{error, response, with_pairs},
     call::{Call, Memory},
     compiled_api::Program,
@@ -122,9 +123,17 @@ impl<'a> Visit<'a> {
                 )));
             }
         }
+        if let Some(lists) = &self.program.addresses {
+            lists.check(call)?;
+        }
         if self.program.context_variables {
             let form = form::read(call);
             call.memory.variables.context = variables::collect(&call.host, &call.url, &call.headers, &form);
+            let client = addresses::find_client(call).to_string();
+            call.memory
+                .variables
+                .context
+                .insert("remote_addr".to_owned(), client);
         }
         self.authenticate(call)?;
         if let Some(refusal) = self.check_scopes(call)? {

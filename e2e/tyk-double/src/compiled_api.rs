@@ -12,6 +12,7 @@ use regex::Regex;
 use serde_json::Value;
 
 use crate::{
+    addresses::AddressLists,
     cors::Cors,
     credential::Places,
     document::{Definition, flag, list, text},
@@ -60,6 +61,7 @@ pub(crate) struct Program {
     pub(crate) overrides: Vec<Override>,
     pub(crate) token: Option<Token>,
     pub(crate) scope_check: Option<ScopeCheck>,
+    pub(crate) addresses: Option<AddressLists>,
     pub(crate) cors: Option<Cors>,
     /// `cors.optionsPassthrough`, which counts even while CORS is off.
     pub(crate) passes_options: bool,
@@ -107,6 +109,7 @@ impl Program {
             overrides: overrides(extension),
             token: authenticated.then(|| token(document, extension)),
             scope_check: ScopeCheck::of(extension),
+            addresses: AddressLists::of(extension),
             cors: Cors::of(extension),
             passes_options: flag(global, "/cors/optionsPassthrough"),
             hides_client: removed.any(|name| name.eq_ignore_ascii_case("x-forwarded-for")),

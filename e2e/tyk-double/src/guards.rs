@@ -83,7 +83,14 @@ impl<'a> Visit<'a> {
         if call.memory.skips_limits {
             return Ok(());
         }
-        limits::spend(shared, &client.hash, &client.policies, api)
+        let variables = &call.memory.variables;
+        let pattern = variables
+            .metadata
+            .get("rate_limit_pattern")
+            .and_then(Value::as_str);
+        let named = variables.expand(pattern.unwrap_or_default(), self.around.environment, false);
+        let counter = if named.is_empty() { &client.hash } else { &named };
+        limits::spend(shared, counter, &client.policies, api)
     }
 
     /// Returns the answer to a token that lacks a scope. An operation that the router misses needs none of its own.

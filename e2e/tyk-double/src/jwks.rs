@@ -7,12 +7,14 @@ use std::{
     time::{Duration, Instant},
 };
 
+use hmac::{Hmac, KeyInit as _, Mac as _};
 use rustls::{
     SignatureScheme,
     crypto::aws_lc_rs::default_provider,
     pki_types::{SubjectPublicKeyInfoDer, pem::PemObject as _},
 };
 use serde_json::Value;
+use sha2::Sha256;
 use x509_parser::{prelude::FromDer as _, x509::SubjectPublicKeyInfo};
 
 use crate::{document::text, url::Url};
@@ -89,18 +91,25 @@ pub(crate) fn read_listed(key: &Value) -> Option<Vec<u8>> {
     }
 }
 
-/// Reads the Base64 of a public key in PEM.
-pub(crate) fn read_inline(source: &str) -> Option<Vec<u8>> {
+/// Reads the Base64 of a public key in PEM, or of the secret for the method `hmac`.
+pub(crate) fn read_inline(source: &str, method: &str) -> Option<Vec<u8>> {
+    if method == "hmac" {
+        return decode(source);
+    }
     let der = SubjectPublicKeyInfoDer::from_pem_slice(&decode(source)?).ok()?;
     let (_, key) = SubjectPublicKeyInfo::from_der(&der).ok()?;
     Some(key.subject_public_key.data.to_vec())
 }
 
-/// Checks the signature of a token by RS256 for the method `rsa`, or by ES256 for `ecdsa`.
+/// Checks the signature of a token by RS256 for the method `rsa`, by ES256 for `ecdsa`, or by HS256 for `hmac`.
 pub(crate) fn verify(token: &str, method: &str, key: &[u8]) -> Option<()> {
     let (signed, signature) = token.rsplit_once('.')?;
     let signature = decode(signature)?;
     let (wanted, signature) = match method {
+        "hmac" => {
+            let digest = Hmac::<Sha256>::new_from_slice(key).ok()?.chain_update(signed);
+            return digest.verify_slice(&signature).ok();
+        }
         "rsa" => (SignatureScheme::RSA_PKCS1_SHA256, signature),
         "ecdsa" => {
             let halves = signature.split_at_checked(32)?;

@@ -55,8 +55,9 @@ fn verify(shared: &Shared, api: &str, scheme: &Value, token: &str) -> Option<Val
         let set = find_set(shared, api, entry)?;
         jwks::read_listed(list(&set, "/keys").find(|key| key.get("kid") == head.get("kid"))?)
     });
-    let key = listed.or_else(|| jwks::read_inline(text(scheme, "/source")))?;
-    jwks::verify(token, text(scheme, "/signingMethod"), &key)?;
+    let method = text(scheme, "/signingMethod");
+    let key = listed.or_else(|| jwks::read_inline(text(scheme, "/source"), method))?;
+    jwks::verify(token, method, &key)?;
     read_claims(token)
 }
 

@@ -13,6 +13,7 @@
 //! # }
 //! ```
 
+mod addresses;
 mod answer;
 mod call;
 mod certificate;

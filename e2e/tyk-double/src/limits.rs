@@ -11,6 +11,9 @@ use crate::{
     visit::Refusal,
 };
 
+pub(crate) const SPENT_RATE: Refusal = (429, "Rate Limit Exceeded");
+pub(crate) const SPENT_QUOTA: Refusal = (403, "Quota exceeded");
+
 /// The counters of a stand-in without Redis, each with its end in seconds since 1970.
 pub(crate) type Counters = HashMap<String, (i64, i64)>;
 
@@ -95,7 +98,7 @@ pub(crate) fn spend(shared: &Shared, client: &str, policies: &[Value], api: &str
         let window = Timestamp::now().as_second() / seconds;
         let name = format!("rate-{scope}-{client}-{}", window * seconds);
         if count(shared, name, seconds) > requests {
-            return Err((429, "Rate Limit Exceeded"));
+            return Err(SPENT_RATE);
         }
     }
     let quotas = list_allowances(&own, "quota_max", "quota_renewal_rate")
@@ -103,7 +106,7 @@ pub(crate) fn spend(shared: &Shared, client: &str, policies: &[Value], api: &str
         .flatten();
     match quotas.max_by_key(|quota| quota.requests) {
         Some(quota) if count(shared, name_quota(scope, client), quota.seconds) > quota.requests => {
-            Err((403, "Quota exceeded"))
+            Err(SPENT_QUOTA)
         }
         _ => Ok(()),
     }

@@ -34,3 +34,4 @@ annotations:
     - {kind: SecurityPolicy, version: v1alpha1, name: securitypolicies.tyk.tyk.io, displayName: Tyk policy, description: The routes and limits of keys and tokens.}
     - {kind: TykSession, version: v1alpha1, name: tyksessions.tyk.tyk.io, displayName: Tyk API key, description: An API key whose value is in a Secret.}
     - {kind: AuthenticationFilter, version: v1alpha1, name: authenticationfilters.routewright.dev, displayName: Authentication filter, description: The JWT or API key that a rule of a route demands.}
+    - {kind: LimitFilter, version: v1alpha1, name: limitfilters.routewright.dev, displayName: Limit filter, description: The networks and the rate that a rule of a route admits.}

@@ -45,7 +45,7 @@ tyk:
   # That Job leaves the APIs in Tyk: Tyk goes on serving them, and no operator follows their routes.
   keepApis: false
   policies:
-    # Serve AuthenticationFilters, and write SecurityPolicies to open-source gateways: the routes and limits of keys and JWTs. Implies `tyk.enabled`.
+    # Serve AuthenticationFilters and LimitFilters, and write SecurityPolicies to open-source gateways: the routes and limits of keys and JWTs. Implies `tyk.enabled`.
     enabled: false
   sessions:
     # Keep the API keys of TykSessions in Tyk. Implies `tyk.policies.enabled`. Lets the operator create Secrets in all namespaces.
@@ -123,7 +123,7 @@ crds:
     # Install and upgrade the CRDs of `tyk.tyk.io`, unless another release or a user installed them.
     enabled: false
   routewright:
-    # Install and upgrade the CRD of AuthenticationFilter while `tyk.policies.enabled` is on, unless another release or a user installed it.
+    # Install and upgrade the CRDs of AuthenticationFilter and LimitFilter while `tyk.policies.enabled` is on, unless another release or a user installed them.
     enabled: true
 
 image:

@@ -89,13 +89,13 @@ pub struct GarageClusterSpec {
     /// S3 API.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub s3_api: Option<S3Api>,
-    /// K2V API. Carried only.
+    /// K2V API. Accepted for compatibility, and ignored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub k2v_api: Option<Open>,
     /// Admin API.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub admin: Option<AdminApi>,
-    /// Network settings. Carried only.
+    /// Network settings. Accepted for compatibility, and ignored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub network: Option<Open>,
 }
@@ -121,7 +121,7 @@ pub struct ConnectTo {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 2048))]
     pub s3_api_endpoint: Option<String>,
-    /// Secret with the RPC secret. Carried only.
+    /// Secret with the RPC secret. Accepted for compatibility, and ignored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rpc_secret_ref: Option<Open>,
 }
@@ -135,7 +135,7 @@ pub struct WebApi {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
     /// Domain under which a bucket is `<alias>.<rootDomain>`, a leading dot allowed. Lower case, or Garage never
-    /// matches it. `.<cluster>.<namespace>.svc` when left out.
+    /// matches it. No default with `connectTo`, and otherwise `.<cluster>.<namespace>.svc`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub root_domain: Option<String>,
@@ -147,7 +147,7 @@ pub struct WebApi {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 253))]
     pub bind_address: Option<String>,
-    /// Whether Garage adds the host to its metrics. Carried only.
+    /// Whether Garage adds the host to its metrics. Accepted for compatibility, and ignored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub add_host_to_metrics: Option<bool>,
 }
@@ -215,7 +215,7 @@ pub struct GarageClusterStatus {
     /// metadata.generation that the status describes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// Addresses of the APIs, as the operator of the cluster publishes them. Carried only.
+    /// Addresses of the APIs, as the operator of the cluster publishes them. Accepted for compatibility, and ignored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoints: Option<Open>,
     /// Latest observations, one per type.

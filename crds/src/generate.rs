@@ -10,6 +10,7 @@ use crate::{
     cluster::GarageCluster,
     grant::GarageReferenceGrant,
     key::GarageKey,
+    limit_filter::LimitFilter,
     tyk::{OperatorContext, TykOasApiDefinition},
     tyk_access::{SecurityPolicy, TykSession},
 };
@@ -34,6 +35,7 @@ pub fn all() -> Result<Vec<CustomResourceDefinition>, GenerateError> {
         crd::<SecurityPolicy>()?,
         crd::<TykSession>()?,
         crd::<AuthenticationFilter>()?,
+        crd::<LimitFilter>()?,
     ])
 }
 
@@ -150,7 +152,7 @@ fn convert_whole_numbers(value: &mut Value) {
 mod tests {
     use super::*;
 
-    const KINDS: [&str; 9] = [
+    const KINDS: [&str; 10] = [
         "GarageBucket",
         "GarageCluster",
         "GarageKey",
@@ -160,6 +162,7 @@ mod tests {
         "SecurityPolicy",
         "TykSession",
         "AuthenticationFilter",
+        "LimitFilter",
     ];
 
     #[test]
@@ -253,6 +256,7 @@ mod tests {
                 "securitypolicies.tyk.tyk.io v1alpha1 tykpolicies",
                 "tyksessions.tyk.tyk.io v1alpha1 ",
                 "authenticationfilters.routewright.dev v1alpha1 authfilter",
+                "limitfilters.routewright.dev v1alpha1 ",
             ]
         );
     }

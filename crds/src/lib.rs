@@ -30,6 +30,7 @@ pub mod extended;
 pub mod generate;
 pub mod grant;
 pub mod key;
+pub mod limit_filter;
 mod managed;
 mod object;
 mod openapi;
@@ -56,6 +57,7 @@ pub use common::{ClusterReference, Open, Quantity, SecretKeyReference};
 pub use generate::{all, crd};
 pub use grant::{GarageReferenceGrant, GarageReferenceGrantSpec, GrantFrom, GrantTo};
 pub use key::{GarageKey, GarageKeySpec, GarageKeyStatus};
+pub use limit_filter::LimitFilter;
 pub use tyk::{
     OperatorContext, OperatorContextSpec, TYK_GROUP, TykOasApiDefinition, TykOasApiDefinitionSpec,
 };

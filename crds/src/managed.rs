@@ -14,7 +14,23 @@ pub(crate) fn add_managed(schema: &mut schemars::Schema) {
         let keep = "A route or Gateway whose generation Tyk serves stays Accepted during a fault, which goes into the condition `routewright.dev/Reconciled`. Managed data planes always do that. Counts only in the context of a GatewayClass.";
         let keep = json!({"description": keep, "type": "boolean", "nullable": true});
         fields.insert("keepAccepted".to_owned(), keep);
+        fields.insert("clientAddress".to_owned(), build_address_schema());
     }
+}
+
+fn build_address_schema() -> Value {
+    json!({
+        "description": "Removes the headers by which a client could claim another address or host. Counts only in the \
+                        context of a GatewayClass.",
+        "type": "object",
+        "nullable": true,
+        "properties": {
+            "trustedProxies": number(
+                "The proxies in front of Tyk that append to `X-Forwarded-For`. None when 0 or left out.",
+                0..=8
+            ),
+        },
+    })
 }
 
 fn text(description: &str) -> Value {

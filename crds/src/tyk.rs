@@ -97,8 +97,7 @@ pub struct GatewaySettings {
 fn add_gateway_fields(schema: &mut schemars::Schema) {
     let switch = |description: &str| serde_json::json!({"description": description, "type": "boolean", "nullable": true});
     let javascript = "The gateways set `enable_jsvm`. With any extension, redirects then keep path and query as they were sent.";
-    let http2 =
-        "The gateways set `http_server_options.enable_http2` and `proxy_enable_http2`. GRPCRoutes need both.";
+    let http2 = "The gateways set `http_server_options.enable_http2` and `proxy_enable_http2`. GRPCRoutes need both for TLS.";
     let no_default = "The gateways set neither `http_server_options.certificates` nor `ssl_certificates`. Client certificates need that.";
     let embed = "An open-source gateway of version 5.14 or newer gets the listeners' certificates and keys inside of APIs, so HTTPS does not depend on Redis.";
     let marker = "Each Pod of an open-source gateway answers `GET /routewright-ready` for the host `routewright_ready` with 200 once it has all routes. Use that as its readiness probe, and the same request for the host `routewright_started` as its startup probe.";
@@ -189,7 +188,7 @@ pub struct Environment {
     /// Accept any certificate of Tyk's API.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub insecure_skip_verify: Option<bool>,
-    /// Ports for Ingress objects. Carried only.
+    /// Ports for Ingress objects. Accepted for compatibility, and ignored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ingress: Option<Open>,
     /// Dashboard users that own what is created.
@@ -319,7 +318,7 @@ pub struct TykOasApiDefinitionSpec {
     /// OperatorContext of a definition without targetRefs. With them the connection is that of the GatewayClass.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub context_ref: Option<TykReference>,
-    /// Categories in the Dashboard. Carried only.
+    /// Categories in the Dashboard. Accepted for compatibility, and ignored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub categories: Option<Vec<String>>,
     /// Public keys of upstreams. Not together with targetRefs: put it into the document.

@@ -155,6 +155,7 @@ fn check(origin: &str, object: &Value) -> bool {
         "AuthenticationFilter" => {
             serde_json::from_value::<routewright_crds::AuthenticationFilter>(object.clone()).map(drop)
         }
+        "LimitFilter" => serde_json::from_value::<routewright_crds::LimitFilter>(object.clone()).map(drop),
         "SecurityPolicy" => serde_json::from_value::<SecurityPolicy>(object.clone()).map(drop),
         "TykSession" => serde_json::from_value::<TykSession>(object.clone()).map(drop),
         _ => panic!("{origin}: no type for {kind}"),

@@ -138,7 +138,7 @@ spec:
                     - message: "clusterRef.kubeConfigSecretRef is reserved and not supported: remove it"
                       rule: "!has(self.kubeConfigSecretRef)"
                   rpcSecretRef:
-                    description: Secret with the RPC secret. Carried only.
+                    description: Secret with the RPC secret. Accepted for compatibility, and ignored.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   s3ApiEndpoint:
@@ -153,11 +153,11 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               k2vApi:
-                description: K2V API. Carried only.
+                description: K2V API. Accepted for compatibility, and ignored.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               network:
-                description: Network settings. Carried only.
+                description: Network settings. Accepted for compatibility, and ignored.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               s3Api:
@@ -191,7 +191,9 @@ spec:
                 description: Web API, which serves buckets as websites.
                 properties:
                   addHostToMetrics:
-                    description: Whether Garage adds the host to its metrics. Carried only.
+                    description: >-
+                      Whether Garage adds the host to its metrics. Accepted for compatibility, and
+                      ignored.
                     type: boolean
                   bindAddress:
                     description: Listen address `0.0.0.0:<port>` or `[::]:<port>`. Its port wins over bindPort.
@@ -209,7 +211,8 @@ spec:
                   rootDomain:
                     description: >-
                       Domain under which a bucket is `<alias>.<rootDomain>`, a leading dot allowed.
-                      Lower case, or Garage never matches it. `.<cluster>.<namespace>.svc` when left out.
+                      Lower case, or Garage never matches it. No default with `connectTo`, and otherwise
+                      `.<cluster>.<namespace>.svc`.
                     maxLength: 253
                     type: string
                   scheme:
@@ -284,8 +287,8 @@ spec:
                 x-kubernetes-list-type: map
               endpoints:
                 description: >-
-                  Addresses of the APIs, as the operator of the cluster publishes them. Carried
-                  only.
+                  Addresses of the APIs, as the operator of the cluster publishes them. Accepted
+                  for compatibility, and ignored.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               observedGeneration:

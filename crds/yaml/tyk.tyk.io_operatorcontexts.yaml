@@ -45,6 +45,21 @@ spec:
           spec:
             description: Desired state of an OperatorContext.
             properties:
+              clientAddress:
+                description: >-
+                  Removes the headers by which a client could claim another address or host.
+                  Counts only in the context of a GatewayClass.
+                properties:
+                  trustedProxies:
+                    description: >-
+                      The proxies in front of Tyk that append to `X-Forwarded-For`. None when 0 or
+                      left out.
+                    format: int32
+                    maximum: 8
+                    minimum: 0
+                    type: integer
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
               dataPlane:
                 description: The gateways that serve, and where they are reached.
                 properties:
@@ -249,7 +264,7 @@ spec:
                     description: "Credential: the gateway's secret for `ce`, a user's API key for `pro`. Better kept in the Secret."
                     type: string
                   ingress:
-                    description: Ports for Ingress objects. Carried only.
+                    description: Ports for Ingress objects. Accepted for compatibility, and ignored.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   insecureSkipVerify:
@@ -319,7 +334,7 @@ spec:
                   http2:
                     description: >-
                       The gateways set `http_server_options.enable_http2` and `proxy_enable_http2`.
-                      GRPCRoutes need both.
+                      GRPCRoutes need both for TLS.
                     type: boolean
                   javascript:
                     description: >-

@@ -60,7 +60,7 @@ spec:
             description: Desired state of a TykOasApiDefinition.
             properties:
               categories:
-                description: Categories in the Dashboard. Carried only.
+                description: Categories in the Dashboard. Accepted for compatibility, and ignored.
                 items:
                   type: string
                 type: array

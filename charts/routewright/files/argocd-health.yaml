@@ -136,3 +136,4 @@ data:
   resource.customizations.health.tyk.tyk.io_TykOasApiDefinition: *verdict
   resource.customizations.health.tyk.tyk.io_SecurityPolicy: *verdict
   resource.customizations.health.tyk.tyk.io_TykSession: *verdict
+  resource.customizations.health.routewright.dev_LimitFilter: *verdict

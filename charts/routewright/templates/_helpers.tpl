@@ -538,10 +538,10 @@ spec:
   resources: [securitypolicies/status]
   verbs: [patch]
 - apiGroups: [routewright.dev]
-  resources: [authenticationfilters]
+  resources: [authenticationfilters, limitfilters]
   verbs: [list, watch]
 - apiGroups: [routewright.dev]
-  resources: [authenticationfilters/status]
+  resources: [authenticationfilters/status, limitfilters/status]
   verbs: [patch]
 {{- end }}
 {{- if .Values.tyk.sessions.enabled }}

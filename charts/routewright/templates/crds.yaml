@@ -4,7 +4,7 @@ CRDs by group: the first word of a file's name is the group's key under `crds`. 
 release's is left out, so that Helm neither changes nor deletes it.
 */}}
 {{- /* These come only with their toggles, so that Tyk Operator can still install its own. */}}
-{{- $unused := list (ternary "" "securitypolicies.tyk.tyk.io" .Values.tyk.policies.enabled) (ternary "" "tyksessions.tyk.tyk.io" .Values.tyk.sessions.enabled) (ternary "" "authenticationfilters.routewright.dev" .Values.tyk.policies.enabled) }}
+{{- $unused := list (ternary "" "securitypolicies.tyk.tyk.io" .Values.tyk.policies.enabled) (ternary "" "tyksessions.tyk.tyk.io" .Values.tyk.sessions.enabled) (ternary "" "authenticationfilters.routewright.dev" .Values.tyk.policies.enabled) (ternary "" "limitfilters.routewright.dev" .Values.tyk.policies.enabled) }}
 {{- range $path, $_ := .Files.Glob "files/crds/*.yaml" }}
 {{- $group := regexFind "^[a-z0-9]+" (base $path) }}
 {{- $crd := $.Files.Get $path | fromYaml }}

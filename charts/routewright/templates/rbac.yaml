@@ -29,6 +29,7 @@ rules:
   {{- if .Values.tyk.policies.enabled }}
   - securitypolicies.tyk.tyk.io
   - authenticationfilters.routewright.dev
+  - limitfilters.routewright.dev
   {{- end }}
   {{- if .Values.tyk.sessions.enabled }}
   - tyksessions.tyk.tyk.io

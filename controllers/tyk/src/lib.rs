@@ -30,6 +30,7 @@ pub mod metrics;
 pub mod model;
 pub mod objects;
 pub mod openapi;
+pub mod phrases;
 pub mod sync;
 pub mod translate;
 pub mod verdict;

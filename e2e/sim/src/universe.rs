@@ -87,7 +87,7 @@ const fn kind(kind: &'static str, api_version: &'static str, plural: &'static st
 }
 
 /// Every kind of the world.
-pub const KINDS: [Kind; 22] = [
+pub const KINDS: [Kind; 23] = [
     kind(
         "GarageBucket",
         "garage.rajsingh.info/v1beta1",
@@ -143,6 +143,7 @@ pub const KINDS: [Kind; 22] = [
         "authenticationfilters",
         true,
     ),
+    kind("LimitFilter", "routewright.dev/v1alpha1", "limitfilters", true),
     kind("Service", "v1", "services", true),
     kind("EndpointSlice", "discovery.k8s.io/v1", "endpointslices", true),
     kind("Secret", "v1", "secrets", true),

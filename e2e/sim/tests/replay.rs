@@ -192,6 +192,7 @@ fn histories_with_authentication_filters_break_no_rule() {
         "protection.demand",
         "protection.policy",
         "protection.closure",
+        "protection.networks",
         "protection.shared",
         "protection.login",
     ] {

@@ -45,7 +45,7 @@ fn resource(kind: &str) -> ApiResource {
         "OperatorContext" | "TykOasApiDefinition" | "SecurityPolicy" | "TykSession" => {
             ("tyk.tyk.io", "v1alpha1")
         }
-        "AuthenticationFilter" => ("routewright.dev", "v1alpha1"),
+        "AuthenticationFilter" | "LimitFilter" => ("routewright.dev", "v1alpha1"),
         "CustomResourceDefinition" => ("apiextensions.k8s.io", "v1"),
         "ClusterRole" | "Role" => ("rbac.authorization.k8s.io", "v1"),
         "Deployment" => ("apps", "v1"),

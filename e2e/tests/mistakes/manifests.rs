@@ -92,6 +92,8 @@ pub(crate) enum Piece {
     Grant,
     Filter,
     AnonymousFilter,
+    /// Joins `Filter` if it is the subject.
+    LimitFilter,
     Document,
     Definition,
     Route,
@@ -192,10 +194,22 @@ impl Manifests<'_> {
         use Piece::*;
         let (edge, clients) = ([Gateway, Backend, Grant], [Route, Policy, Value, Session]);
         let garage = [Token, Cluster, Bucket, GarageKey];
+        let optional = Vec::from_iter(
+            [GatewayContext, LimitFilter]
+                .into_iter()
+                .filter(|piece| *piece == self.subject),
+        );
         let own: &[Piece] = match self.setup {
             Setup::Website => return [&edge[..], &[GarageGrant], &garage].concat(),
             Setup::PrivateWebsite => {
-                return [&edge[..], &[GarageGrant, Filter], &garage, &clients[1..]].concat();
+                return [
+                    &edge[..],
+                    &optional,
+                    &[GarageGrant, Filter],
+                    &garage,
+                    &clients[1..],
+                ]
+                .concat();
             }
             Setup::Ingress | Setup::LoginIngress => return [&[IngressClass][..], &garage].concat(),
             Setup::Login => return [&edge[..], &[Login, Route]].concat(),
@@ -211,10 +225,7 @@ impl Manifests<'_> {
             Setup::ClientCertificates => &[Context, Class, Certificate, ClientAuthority, Filter],
             Setup::Filter | Setup::Grpc => &[Filter],
         };
-        let context = [GatewayContext]
-            .into_iter()
-            .filter(|piece| *piece == self.subject);
-        [&Vec::from_iter(context), own, &edge, &clients].concat()
+        [&optional, own, &edge, &clients].concat()
     }
 
     fn name_with(&self, piece: Piece, suffix: &str) -> String {
@@ -268,6 +279,7 @@ impl Manifests<'_> {
             ListenerSet => (GATEWAY_API, "ListenerSet"),
             Grant => ("gateway.networking.k8s.io/v1beta1", "ReferenceGrant"),
             Filter | AnonymousFilter => ("routewright.dev/v1alpha1", "AuthenticationFilter"),
+            LimitFilter => ("routewright.dev/v1alpha1", "LimitFilter"),
             Document | ClientAuthority | BackendAuthority => ("v1", "ConfigMap"),
             BackendPolicy => (GATEWAY_API, "BackendTLSPolicy"),
             Definition => (TYK_API, "TykOasApiDefinition"),
@@ -455,7 +467,12 @@ impl Manifests<'_> {
     fn refer_to(&self, filter: Piece) -> Value {
         let filter =
             json!({"group": "routewright.dev", "kind": "AuthenticationFilter", "name": self.name(filter)});
-        json!([{"type": "ExtensionRef", "extensionRef": filter}])
+        let limits = (self.subject == Piece::LimitFilter).then(
+            || json!({"group": "routewright.dev", "kind": "LimitFilter", "name": self.name(self.subject)}),
+        );
+        let all = [filter].into_iter().chain(limits);
+        all.map(|one| json!({"type": "ExtensionRef", "extensionRef": one}))
+            .collect()
     }
 
     fn build_route(&self) -> Value {
@@ -511,6 +528,9 @@ impl Manifests<'_> {
                 return Some(json!({"data": {"oas": document.to_string()}}));
             }
             Piece::Filter => json!({"apiKey": {"header": "Authorization"}}),
+            Piece::LimitFilter => {
+                json!({"deny": ["192.0.2.0/24"], "rate": {"requests": 1000, "per": "1s", "by": "Address"}})
+            }
             Piece::AnonymousFilter => json!({"anonymous": {}}),
             Piece::Definition => json!({
                 "tykOAS": {"configmapRef": {"name": self.name(Piece::Document), "keyName": "oas"}},

@@ -130,6 +130,7 @@ pub(super) fn list_rows() -> Vec<Row> {
         row("filter", "AuthenticationFilter", Setup::Filter, Piece::Filter, spec("an unknown field", json!({"apiKey": {"heder": "X-Key"}})), withdrawn),
         row("anonymous", "AuthenticationFilter with `anonymous`", Setup::Anonymous, Piece::AnonymousFilter, spec("an unknown field", json!({"anonymous": {"paths": ["/"]}})), withdrawn),
         row("allowance", "Gateway that allows such filters", Setup::Anonymous, Piece::Gateway, ("the annotation says yes", json!({"metadata": {"annotations": {"routewright.dev/allow-anonymous": "yes"}}})), withdrawn),
+        row("limit", "LimitFilter", Setup::Filter, Piece::LimitFilter, spec("an invalid network", json!({"allow": ["192.0.2.1/2"]})), withdrawn),
         row("definition", "TykOasApiDefinition", Setup::Definition, Piece::Definition, spec("names a missing entry", json!({"tykOAS": {"configmapRef": {"keyName": "typo"}}})), revoked),
         row("document", "ConfigMap of a definition", Setup::Definition, Piece::Document, ("no YAML", json!({"data": {"oas": "{"}})), lasting),
         row("options", "TykOasApiDefinition with `openAPI`", Setup::Generated, Piece::Definition, spec("a misspelt option", json!({"openAPI": {"validate": true}})), revoked),
@@ -157,6 +158,7 @@ pub(super) fn list_rows() -> Vec<Row> {
         row("child", "generated HTTPRoute", Setup::Website, Piece::WebsiteRoute, no_backend(), generated),
         row("private", "GarageBucket with filters", Setup::PrivateWebsite, Piece::Bucket, spec("names a missing Gateway", json!({"websiteExposure": {"gateway": {"parentRefs": [{"name": "typo"}]}}})), [Closes, Keeps, Returns, Keeps, Closes]),
         row("login", "AuthenticationFilter of a website", Setup::PrivateWebsite, Piece::Filter, spec("an unknown field", json!({"apiKey": {"heder": "X-Key"}})), withdrawn),
+        row("office", "LimitFilter of a website", Setup::PrivateWebsite, Piece::LimitFilter, spec("an unknown field", json!({"alow": ["192.0.2.1"]})), withdrawn),
         row("ingress", "generated Ingress", Setup::Ingress, Piece::WebsiteIngress, spec("names a missing class", json!({"ingressClassName": "typo"})), generated),
         row("door", "IngressClass", Setup::Ingress, Piece::IngressClass, spec("names missing parameters", json!({"parameters": {"kind": "Typo", "name": "typo"}})), revoked),
     ];
@@ -176,6 +178,8 @@ fn list_misplaced_fields() -> Vec<(&'static str, &'static str, Slip)> {
     vec![
         ("context", "a misplaced field", spec(json!({"gateway": {"keepAccepted": true}}))),
         ("context", "a misplaced selector", spec(json!({"dataPlanes": [{"matchLabels": {"team": "a"}}]}))),
+        ("context", "a misspelt `clientAddress`", spec(json!({"clientAdress": {"trustedProxies": 0}}))),
+        ("limit", "a misplaced field", spec(json!({"by": "Route"}))),
         ("filter", "a misplaced field", spec(json!({"ownerHeader": "X-Owner"}))),
         ("definition", "a misplaced field", spec(json!({"tykOAS": {"configmapRef": {"categories": ["a"]}}}))),
         ("definition", "a target with `sectionName`", spec(json!({"targetRefs": [target]}))),

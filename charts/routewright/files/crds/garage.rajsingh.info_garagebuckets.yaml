@@ -1010,6 +1010,7 @@ spec:
         - spec
         title: GarageBucket
         type: object
+        x-kubernetes-preserve-unknown-fields: true
         x-kubernetes-validations:
         - message: spec.bucketId cannot change once status.bucketId is set
           rule: "!has(oldSelf.status) || !has(oldSelf.status.bucketId) || oldSelf.status.bucketId == '' || (has(self.spec.bucketId) == has(oldSelf.spec.bucketId) && (!has(self.spec.bucketId) || self.spec.bucketId == oldSelf.spec.bucketId)) || (has(self.spec.bucketId) && self.spec.bucketId == oldSelf.status.bucketId)"

@@ -558,6 +558,7 @@ spec:
         - spec
         title: GarageKey
         type: object
+        x-kubernetes-preserve-unknown-fields: true
     served: true
     storage: true
     subresources:

@@ -159,6 +159,7 @@ spec:
         - spec
         title: GarageReferenceGrant
         type: object
+        x-kubernetes-preserve-unknown-fields: true
     served: true
     storage: true
     subresources:

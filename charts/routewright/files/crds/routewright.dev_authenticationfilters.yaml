@@ -302,6 +302,7 @@ spec:
         - spec
         title: AuthenticationFilter
         type: object
+        x-kubernetes-preserve-unknown-fields: true
     served: true
     storage: true
     subresources:

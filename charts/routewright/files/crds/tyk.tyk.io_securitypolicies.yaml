@@ -196,6 +196,7 @@ spec:
         - spec
         title: SecurityPolicy
         type: object
+        x-kubernetes-preserve-unknown-fields: true
     served: true
     storage: true
     subresources:

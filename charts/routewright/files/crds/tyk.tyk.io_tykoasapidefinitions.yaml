@@ -60,7 +60,7 @@ spec:
             description: Desired state of a TykOasApiDefinition.
             properties:
               categories:
-                description: Categories in the Dashboard. Carried only.
+                description: Categories in the Dashboard. Accepted for compatibility, and ignored.
                 items:
                   type: string
                 type: array
@@ -276,6 +276,7 @@ spec:
         - spec
         title: TykOasApiDefinition
         type: object
+        x-kubernetes-preserve-unknown-fields: true
     served: true
     storage: true
     subresources:

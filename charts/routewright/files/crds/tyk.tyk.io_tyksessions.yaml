@@ -179,6 +179,7 @@ spec:
         - spec
         title: TykSession
         type: object
+        x-kubernetes-preserve-unknown-fields: true
     served: true
     storage: true
     subresources:

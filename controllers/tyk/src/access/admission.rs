@@ -8,9 +8,7 @@ use super::{
     authentication::{Authentication, list_jwt_policies},
     schemes::{SchemeKind, Schemes, is_enabled, read, read_list},
 };
-
-/// Begins the id of the policy that an AuthenticationFilter brings along.
-pub(super) const FILTER_POLICY: &str = "routewright-filter-";
+use crate::translate::limits::FILTER_POLICY;
 
 /// The clients that an API lets in.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use super::schemes::{
 };
 use crate::{
     objects::{Quoted, text::check_safe},
-    translate::{EXTENSION, attach::is_route_operation},
+    translate::{EXTENSION, attach::is_route_operation, limits::TICKET_SCHEME},
 };
 
 /// The credential that an API demands. An operation with `ignoreAuthentication` demands none, whatever its API does.
@@ -28,7 +28,7 @@ impl Authentication {
     /// Reads the document of a definition or of an API.
     pub fn of(document: &Value) -> Self {
         let schemes = Schemes::of(document);
-        if !schemes.is_enabled() {
+        if !schemes.is_enabled() || schemes.requirements == [[TICKET_SCHEME]] {
             let extension = document.get(EXTENSION).unwrap_or(&Value::Null);
             let needs_certificate = is_enabled(read(extension, &["server", "clientCertificates"]));
             return if needs_certificate { Self::Key } else { Self::Open };

@@ -9,6 +9,12 @@ use super::authentication::Authentication;
 /// The type of the condition. A route whose rules all demand nothing does not have it.
 pub const AUTHENTICATION: &str = "routewright.dev/Authentication";
 
+/// The type of the condition that says the same about LimitFilters, in the same form.
+pub const LIMIT_FILTER: &str = "routewright.dev/LimitFilter";
+
+/// The reason of that condition while Tyk sees the addresses of nodes in place of those of clients.
+pub const SOURCE_HIDDEN: &str = "SourceHidden";
+
 /// The reason of the condition while an open rule gets requests of a protected one.
 pub const BYPASSED: &str = "Bypassed";
 
@@ -91,7 +97,7 @@ pub(crate) fn add_bypasses(
     let is_enforced = condition.status == true.into();
     let reason = if is_enforced { BYPASSED } else { condition.reason };
     let message = format!("{}; {requests}", format_demands(texts));
-    Condition::new(AUTHENTICATION, false, reason, message)
+    Condition::new(condition.type_, false, reason, message)
 }
 
 /// The rules of a route whose matches another route serves.
@@ -123,7 +129,7 @@ impl OutrankedRules {
             return condition.clone();
         }
         Condition::new(
-            AUTHENTICATION,
+            condition.type_,
             false,
             "Outranked",
             format_demands(texts.into_iter()),

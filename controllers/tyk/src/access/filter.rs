@@ -1,20 +1,11 @@
-//! Turns an AuthenticationFilter into what Tyk needs: the document of a definition, and for JWTs a policy.
-//!
-//! The policy belongs to the route that names the filter. It is one more document in the route's job, so Tyk loads both in one
-//! reload, and the route's finalizer removes both.
+//! Turns an AuthenticationFilter into the document of a definition.
 
 use std::collections::BTreeMap;
 
 use routewright_crds::authentication::{ApiKeyAuthentication, JwtAuthentication};
 use serde_json::{Map, Value, json};
 
-use super::{
-    admission::FILTER_POLICY,
-    claims::list_checks,
-    policy::{AFTER_EXPIRY, COUNTER_NAME, POLICY, POLICY_ID, build_right},
-    schemes::find_mut,
-    session::CLIENT,
-};
+use super::{claims::list_checks, filter_policies::identify_policy, schemes::find_mut, session::CLIENT};
 use crate::{
     objects::{
         AuthenticationFilter, Key,
@@ -22,8 +13,7 @@ use crate::{
         digest::hash_fields,
         document::{canonical, fold_key},
     },
-    translate::{EXTENSION, OasApi, identity},
-    verdict::{ApiPlan, RouteVerdict},
+    translate::EXTENSION,
 };
 
 /// The name of the one security scheme.
@@ -35,17 +25,6 @@ pub(super) const CHECKS: &str = "x-routewright-filter";
 const JWKS_CACHE_SECONDS: i32 = 45;
 /// How far the provider's clock may lead. A token still ends at its `exp`.
 const CLOCK_SKEW_SECONDS: u8 = 60;
-
-/// Returns Tyk's id of the policy that a route has for a filter.
-fn identify_policy(route: &Key, filter: &str) -> String {
-    let fields = [route.owner_kind(), &route.namespace, &route.name, filter];
-    format!("{FILTER_POLICY}{}", hash_fields(fields, 10))
-}
-
-/// Returns the id under which sync and the route's annotation know that policy.
-pub(crate) fn identify_policy_document(route: &Key, filter: &str) -> String {
-    format!("{POLICY_ID}{}", identify_policy(route, filter))
-}
 
 /// The parts of a document in which the two kinds of credential differ.
 struct FilterScheme {
@@ -280,73 +259,4 @@ pub(crate) fn build_document(filter: &AuthenticationFilter, route: &Key, mut doc
         }
     }
     document
-}
-
-/// The policy that a route has for one JWT filter in one Tyk.
-#[derive(Debug)]
-pub struct FilterPolicy<'a> {
-    /// The first API that uses the policy.
-    pub plan: &'a ApiPlan,
-    /// The filter.
-    pub filter: &'a Key,
-    /// The policy, as sync takes it.
-    pub document: OasApi,
-}
-
-fn find_jwt_filter(plan: &ApiPlan) -> Option<&AuthenticationFilter> {
-    let filter = plan.base.as_ref()?.filter.as_deref()?;
-    filter.spec.jwt.is_some().then_some(filter)
-}
-
-fn build_policy(filter: &AuthenticationFilter, plan: &ApiPlan, rights: Map<String, Value>) -> OasApi {
-    let (name, limit) = (
-        &filter.meta.key.name,
-        filter.spec.jwt.as_ref().and_then(|jwt| jwt.limit),
-    );
-    // Tyk's default limiter keeps a subject's old rate until this text sorts later. Other policies count in milliseconds.
-    let revision = filter
-        .meta
-        .created
-        .saturating_mul(1_000)
-        .saturating_add(filter.meta.generation);
-    let document = json!({POLICY: {
-        "id": identify_policy(&plan.route, name),
-        "name": format!("AuthenticationFilter {name} of {}", plan.route.route_title()),
-        "org_id": plan.connection.org,
-        "active": true,
-        "access_rights": rights,
-        // Without this, Tyk counts a subject's requests over all policies of one period.
-        "partitions": {"per_api": true},
-        "rate": limit.map_or(-1, |limit| limit.rate),
-        "per": limit.map_or(-1, |limit| limit.per),
-        "quota_max": -1,
-        "quota_renewal_rate": -1,
-        "last_updated": revision.to_string(),
-        AFTER_EXPIRY: "delete",
-        // A subject has one session for all tenants, which may still hold another policy's name for its counter.
-        "meta_data": {COUNTER_NAME: ""},
-    }});
-    let id = identify_policy_document(&plan.route, name);
-    OasApi { id, document }
-}
-
-/// Lists the policies that the APIs of a route need.
-pub fn list_policies(verdict: &RouteVerdict) -> Vec<FilterPolicy<'_>> {
-    let mut found = BTreeMap::new();
-    for plan in &verdict.apis {
-        let Some(filter) = find_jwt_filter(plan) else {
-            continue;
-        };
-        let place = (plan.connection.tyk(), &filter.meta.key);
-        let (.., rights) = found.entry(place).or_insert_with(|| (plan, filter, Map::new()));
-        rights.extend([build_right(&identity(plan))]);
-    }
-    found
-        .into_values()
-        .map(|(plan, filter, rights)| FilterPolicy {
-            plan,
-            filter: &filter.meta.key,
-            document: build_policy(filter, plan, rights),
-        })
-        .collect()
 }

@@ -5,7 +5,8 @@
 //! `admission` which policy can open them. `record` is the annotation in which both kinds remember what they have written, and
 //! `last_valid` the one that outlasts a refused edit.
 //!
-//! `filter` turns an AuthenticationFilter into a document and a policy, and `demands` words what each rule of a route asks for.
+//! `filter` turns an AuthenticationFilter into a document, and `filter_policies` builds the policies of both kinds of filter.
+//! `demands` words what each rule of a route asks for.
 //! `standby` decides which APIs must not stay open while their route cannot be written, and `destinations` reads where they lead.
 //!
 //! `schemes` reads the security schemes of a document as Tyk does, and `slips` finds the mistakes in them. `jwt` tells a route
@@ -17,6 +18,7 @@ pub(crate) mod claims;
 pub mod demands;
 mod destinations;
 pub mod filter;
+pub mod filter_policies;
 pub mod jwt;
 pub mod key_sets;
 pub mod last_valid;

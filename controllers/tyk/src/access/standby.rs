@@ -10,12 +10,14 @@ use super::{
     authentication::{Authentication, find_exemption},
     destinations::leads_only_to,
     filter::{CHECKS, digest_checks},
+    schemes::read,
 };
 use crate::{
-    objects::{AuthenticationFilter, Key, route::Method},
+    objects::{AuthenticationFilter, Key, limit_filter::RuleLimits, route::Method},
+    translate::{EXTENSION, limits::NETWORKS},
     verdict::{
         ApiPlan, OperationPlan, Spared, Standby,
-        ranked::{Entrance, HOP_PATH, Leaf, RankedApi, Role},
+        ranked::{Entrance, HOP_PATH, Leaf, RankedApi, Role, is_hop_path},
     },
 };
 
@@ -53,30 +55,10 @@ impl Standby {
         Self { plan, spared }
     }
 
-    /// Returns the standby for a plan that Tyk has refused, if that plan demands a credential.
-    pub(crate) fn of_refused(plan: &ApiPlan) -> Option<Self> {
-        let base = plan.base.as_ref()?;
-        let spared = base
-            .filter
-            .as_deref()
-            .map_or(Spared::Protected, Spared::of_filter);
-        (Authentication::of(&base.document.value()) != Authentication::Open).then(|| Self::of(plan, spared))
-    }
-
-    /// The same for a route with a login. The earlier document stays only if it leads where the refused one would.
-    pub(crate) fn of_refused_login(plan: &ApiPlan) -> Option<Self> {
-        let targets = plan.targets.iter();
-        let authorities: Arc<[String]> = targets.filter_map(|one| one.authority.clone()).collect();
-        let has_hops = authorities.iter().any(|one| one.contains(HOP_PATH));
-        (!plan.targets.is_empty()).then(|| {
-            Self::of(
-                plan,
-                Spared::LeadingTo {
-                    authorities,
-                    has_hops,
-                },
-            )
-        })
+    /// Returns the standby for a plan that Tyk has refused, unless that plan admits every client.
+    pub(crate) fn of_refused(plan: &ApiPlan, has_login: bool) -> Option<Self> {
+        let spared = Spared::of_credential(plan).or_else(|| Spared::of_login(plan).filter(|_| has_login));
+        Some(Self::of(plan, Spared::with_networks(spared, plan.find_limits())?))
     }
 
     /// Whether the standby must be written. `shown` has the document of each member that has one, and `is_complete` tells
@@ -90,7 +72,47 @@ impl Standby {
     }
 }
 
+/// A hop's leaf has checked the client's address.
+fn is_hop(document: &Value) -> bool {
+    let server = read(document, &[EXTENSION, "server"]);
+    let path = read(server, &["listenPath", "value"]).as_str();
+    path.is_some_and(is_hop_path)
+}
+
 impl Spared {
+    fn of_credential(plan: &ApiPlan) -> Option<Self> {
+        let base = plan.base.as_ref()?;
+        (Authentication::of(&base.document.value()) != Authentication::Open)
+            .then(|| base.filter.as_deref().map_or(Self::Protected, Self::of_filter))
+    }
+
+    /// The earlier document stays only if it leads where the plan would.
+    fn of_login(plan: &ApiPlan) -> Option<Self> {
+        let targets = plan.targets.iter();
+        let authorities: Arc<[String]> = targets.filter_map(|one| one.authority.clone()).collect();
+        let has_hops = authorities.iter().any(|one| one.contains(HOP_PATH));
+        (!plan.targets.is_empty()).then_some(Self::LeadingTo {
+            authorities,
+            has_hops,
+        })
+    }
+
+    /// Also demands the networks of a LimitFilter. An outdated rate closes nothing.
+    pub(crate) fn with_networks(spared: Option<Self>, limits: Option<&RuleLimits>) -> Option<Self> {
+        match limits.and_then(RuleLimits::digest_networks) {
+            Some(digest) if spared != Some(Self::Nothing) => Some(Self::Listed(digest, spared.map(Box::new))),
+            _ => spared,
+        }
+    }
+
+    /// Also demands a credential, if networks are all that is demanded.
+    pub(crate) fn or_protected(self) -> Self {
+        match self {
+            Self::Listed(digest, None) => Self::Listed(digest, Some(Box::new(Self::Protected))),
+            other => other,
+        }
+    }
+
     /// A filter that has changed since may reject clients that the kept document admits.
     pub(crate) fn of_filter(filter: &AuthenticationFilter) -> Self {
         Self::Filtered(digest_checks(filter))
@@ -101,6 +123,10 @@ impl Spared {
         let is_wholly_protected = || is_protected() && find_exemption(document).is_none();
         match self {
             Self::Nothing => false,
+            Self::Listed(digest, rest) => {
+                (is_hop(document) || document.get(NETWORKS).is_some_and(|found| found == digest))
+                    && rest.as_ref().is_none_or(|rest| rest.includes(document))
+            }
             Self::Protected => is_protected(),
             Self::WhollyProtected => is_wholly_protected(),
             Self::Filtered(checks) => {

@@ -24,10 +24,10 @@ use crate::{
     access::key_sets::{KEYS_AVAILABLE, KeySource, report_checks},
     index::{
         Answer, Index,
-        cached::{FILTERS, WatchedFilter},
+        cached::{Marker, Watched, WatchedFilter},
     },
     model::{judge_filter, warn_of_filter},
-    objects::{AuthenticationFilter, Kind},
+    objects::AuthenticationFilter,
 };
 
 /// The status fields that this controller owns.
@@ -126,11 +126,11 @@ impl Effects<FilterController> for FilterEffects {
 
 /// Tells the index whether a list of filters will come. An installation with its own RBAC may lack the right to list them. That
 /// closes the rules that name a filter, and must not stop all other routes.
-pub(super) async fn report_readable(context: Context, filters: Handle<WatchedFilter>, index: Index) {
+pub(super) async fn report_readable<M: Marker>(context: Context, filters: Handle<Watched<M>>, index: Index) {
     let mut changed = context.presence.changed();
     let mut reported = None;
     loop {
-        let state = context.presence.get(&FILTERS);
+        let state = context.presence.get(&M::API);
         let is_awaited = state == ApiState::Served && !filters.is_ready();
         let is_forbidden = is_awaited
             && filters
@@ -138,7 +138,7 @@ pub(super) async fn report_readable(context: Context, filters: Handle<WatchedFil
                 .is_some_and(|problem| problem.class == ErrorClass::Forbidden);
         let is_readable = state == ApiState::Served && !is_forbidden;
         if state != ApiState::Unknown && reported.replace(is_readable) != Some(is_readable) {
-            index.report_served(Kind::AuthenticationFilter, is_readable);
+            index.report_served(M::KIND, is_readable);
         }
         tokio::select! {
             biased;

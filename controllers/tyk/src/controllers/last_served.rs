@@ -4,18 +4,22 @@
 use reconcile_kit::{Condition, Object};
 use serde_json::Value;
 
-use crate::{access::demands::AUTHENTICATION, model::LIMITED};
+use crate::{
+    access::demands::{AUTHENTICATION, LIMIT_FILTER},
+    model::LIMITED,
+};
 
 /// The condition that takes the reason and the message of `Accepted=False` meanwhile. It is absent otherwise.
 pub const RECONCILED: &str = "routewright.dev/Reconciled";
 
 /// The types and reasons of the True conditions that describe what Tyk serves. A paused generation may never have been served.
-const SERVED: [(&str, &str); 6] = [
+const SERVED: [(&str, &str); 7] = [
     ("Accepted", "Accepted"),
     ("Accepted", "ListenersNotValid"),
     ("PartiallyInvalid", "UnsupportedValue"),
     (AUTHENTICATION, "Enforced"),
     (AUTHENTICATION, "Delegated"),
+    (LIMIT_FILTER, "Enforced"),
     (LIMITED, "TykLimit"),
 ];
 

@@ -23,7 +23,7 @@ use serde_json::Value;
 use super::packed::PackedStatus;
 use crate::objects::{
     self, DecodeError, GATEWAY_GROUP, Key, Kind, Object, TYK_GROUP,
-    unknown_fields::{CONTEXT_FIELDS, DEFINITION_FIELDS, FILTER_FIELDS, UnknownFields},
+    unknown_fields::{CONTEXT_FIELDS, DEFINITION_FIELDS, FILTER_FIELDS, LIMIT_FIELDS, UnknownFields},
 };
 
 /// A kind that is watched.
@@ -80,6 +80,8 @@ kinds! {
         DEFINITIONS = (TYK_GROUP, "v1alpha1", "TykOasApiDefinition", "tykoasapidefinitions");
     AuthenticationFilter: FilterMarker, WatchedFilter, NamespaceResourceScope,
         FILTERS = (ROUTEWRIGHT_GROUP, "v1alpha1", "AuthenticationFilter", "authenticationfilters");
+    LimitFilter: LimitMarker, WatchedLimitFilter, NamespaceResourceScope,
+        LIMIT_FILTERS = (ROUTEWRIGHT_GROUP, "v1alpha1", "LimitFilter", "limitfilters");
     Service: ServiceMarker, WatchedService, NamespaceResourceScope,
         SERVICES = ("", "v1", "Service", "services");
     EndpointSlice: SliceMarker, WatchedSlice, NamespaceResourceScope,
@@ -102,6 +104,7 @@ pub(super) fn has_own_status(kind: Kind) -> bool {
             | Kind::BackendTlsPolicy
             | Kind::TykOasApiDefinition
             | Kind::AuthenticationFilter
+            | Kind::LimitFilter
             | Kind::OperatorContext
     )
 }
@@ -260,6 +263,7 @@ fn find_unknown_fields(kind: Kind, object: &Value) -> Option<Box<UnknownFields>>
         Kind::OperatorContext => &CONTEXT_FIELDS,
         Kind::TykOasApiDefinition => &DEFINITION_FIELDS,
         Kind::AuthenticationFilter => &FILTER_FIELDS,
+        Kind::LimitFilter => &LIMIT_FIELDS,
         _ => return None,
     };
     UnknownFields::find(known, object)

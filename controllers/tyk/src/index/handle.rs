@@ -21,7 +21,7 @@ use super::{
 use crate::{
     Settings,
     model::Model,
-    objects::{AuthenticationFilter, Event, Key, KeyKind, Kind},
+    objects::{AuthenticationFilter, Event, Key, KeyKind, Kind, LimitFilter},
     verdict::{
         Changes, ClassVerdict, Connection, ContextVerdict, DefinitionVerdict, GatewayVerdict,
         ListenerSetVerdict, PolicyVerdict, PortDemand, RouteVerdict, shared::SharedDemand,
@@ -137,6 +137,11 @@ impl Index {
     pub(crate) fn filter(&self, key: &Key) -> Answer<AuthenticationFilter> {
         let cached = |caches: &Caches| cached_revision(&caches.filters, key);
         self.query(Kind::AuthenticationFilter, key, cached, |model| model.filter(key))
+    }
+
+    pub(crate) fn limit_filter(&self, key: &Key) -> Answer<LimitFilter> {
+        let cached = |caches: &Caches| cached_revision(&caches.limit_filters, key);
+        self.query(Kind::LimitFilter, key, cached, |model| model.limit_filter(key))
     }
 
     /// Lists one connection to each Tyk that has APIs with a filter.

@@ -90,6 +90,7 @@ impl GatedModel {
                 policies: model.policies().map(|(key, _)| key.clone()).collect(),
                 definitions: model.definitions().map(|(key, _)| key.clone()).collect(),
                 filters: model.list_filters().cloned().collect(),
+                limit_filters: model.list_limit_filters().cloned().collect(),
                 contexts: self.contexts.keys().cloned().collect(),
             };
             self.withhold(all);

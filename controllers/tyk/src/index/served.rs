@@ -11,7 +11,7 @@ use super::{
     cached::{Marker, Watched},
 };
 use crate::{
-    access::filter::list_policies,
+    access::filter_policies::list_policies,
     annotation::RecordedIds,
     installation::markers,
     objects::{Key, KeyKind},

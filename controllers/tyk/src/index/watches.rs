@@ -19,8 +19,8 @@ use super::{
     cached::{
         self, CLASSES, CONTEXTS, DEFINITIONS, GATEWAYS, GRANTS, Marker, ROUTES, Watched, WatchedClass,
         WatchedConfigMap, WatchedContext, WatchedDefinition, WatchedFilter, WatchedGateway, WatchedGrant,
-        WatchedGrpcRoute, WatchedListenerSet, WatchedPolicy, WatchedRoute, WatchedSecret, WatchedService,
-        WatchedSlice,
+        WatchedGrpcRoute, WatchedLimitFilter, WatchedListenerSet, WatchedPolicy, WatchedRoute, WatchedSecret,
+        WatchedService, WatchedSlice,
     },
     inbox::{Inbox, Message},
 };
@@ -81,6 +81,8 @@ pub struct Caches {
     pub definitions: Handle<WatchedDefinition>,
     /// AuthenticationFilters; watched only while policies are enabled and the kind is served.
     pub filters: Handle<WatchedFilter>,
+    /// LimitFilters; watched on the same terms.
+    pub limit_filters: Handle<WatchedLimitFilter>,
     /// OperatorContexts
     pub contexts: Handle<WatchedContext>,
 }
@@ -98,6 +100,7 @@ impl Caches {
             policies: hub.typed(&scope, &all),
             definitions: hub.typed(&scope, &all),
             filters: hub.typed(&scope, &all),
+            limit_filters: hub.typed(&scope, &all),
             contexts: hub.typed(&scope, &all),
         }
     }
@@ -155,6 +158,7 @@ impl Watches {
         }
         if settings.has_policies {
             watches.add_optional(own.filters.clone());
+            watches.add_optional(own.limit_filters.clone());
         }
         watches
     }

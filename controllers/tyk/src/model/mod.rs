@@ -48,7 +48,7 @@ pub use queries::applied::AppliedDefinition;
 pub(crate) use queries::succession::Vacancy;
 pub use route::{
     definition::unavailable,
-    filter::{judge_filter, warn_of_filter},
+    filter::{judge_filter, judge_limit_filter, warn_of_filter},
 };
 pub use stages::declared_limits::LIMITED;
 pub use stages::loads::MEMORY_LOW;

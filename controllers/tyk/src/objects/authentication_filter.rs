@@ -12,7 +12,7 @@ use super::{
     DecodeError, Meta, Problem, Scope,
     field::Field,
     text,
-    unknown_fields::{FILTER_FIELDS, refuse_root_fields},
+    unknown_fields::{FILTER_FIELDS, read_strictly},
 };
 
 /// The header of a token, and by default of a key.
@@ -52,14 +52,7 @@ impl AuthenticationFilter {
 
     /// Reads an AuthenticationFilter.
     pub fn decode(value: &Value) -> Result<Self, DecodeError> {
-        let (spec, mut problems) = Field::root(value, "spec").collect(read_spec);
-        // Removing a misspelt check would be the wrong remedy.
-        for problem in &mut problems {
-            if problem.message.starts_with("is not supported") {
-                problem.message = "is unknown; correct its spelling or its indentation".to_owned();
-            }
-        }
-        problems.extend(refuse_root_fields(&FILTER_FIELDS, value));
+        let (spec, problems) = read_strictly(&FILTER_FIELDS, value, read_spec);
         Ok(Self {
             meta: Meta::decode(value, Scope::Namespaced)?,
             spec: Box::new(spec),

@@ -8,11 +8,12 @@ use serde_json::Value;
 
 use super::{
     DecodeError, Fingerprint, Key, Meta, Problem, Scope,
+    client_address::AddressSource,
     data_planes::{DataPlaneEntry, GatewaySettings, read_reference},
     field::{Field, non_empty},
     managed::ManagedSettings,
     text::check_safe,
-    unknown_fields::{prune_context, refuse_entry_slips, refuse_service_slips},
+    unknown_fields::{prune_context, refuse_address_slips, refuse_entry_slips, refuse_service_slips},
 };
 
 /// An OperatorContext. The connection counts only in a GatewayClass's context; in a Gateway's own context `env`,
@@ -26,6 +27,8 @@ pub struct OperatorContext {
     pub(crate) data_plane: Option<DataPlane>,
     /// spec.keepAccepted
     pub(crate) keeps_accepted: bool,
+    /// spec.clientAddress
+    pub(crate) address_source: AddressSource,
     /// It carries the demand for authentication, which has no effect here.
     pub(crate) has_stray_demand: bool,
     /// Fields that do not decode, except those of the connection. Any of them makes the context unreadable.
@@ -94,6 +97,7 @@ impl OperatorContext {
             context.connection_problems = env_problems.chain(problems).collect();
             context.secret_ref = secret_ref;
             context.keeps_accepted = spec.field("keepAccepted").decode::<Option<bool>>() == Some(true);
+            context.address_source = AddressSource::read(spec.field("clientAddress"));
             let plane = spec.field("dataPlane");
             context.data_plane = plane.is_set().then(|| DataPlane {
                 service_ref: read_reference(plane.field("serviceRef")),
@@ -106,6 +110,7 @@ impl OperatorContext {
             let read_managed = |at: Field<'_>| ManagedSettings::read(at).map(Arc::new);
             (context.managed, context.managed_problems) = spec.field("managed").collect(read_managed);
         });
+        context.problems.extend(refuse_address_slips(value));
         context.entry_problems.extend(refuse_entry_slips(value));
         context.managed_problems.extend(refuse_service_slips(value));
         Ok(context)

@@ -34,6 +34,8 @@ pub struct Service {
     pub(crate) ports: Vec<ServicePort>,
     /// Whether it has ports of other protocols.
     pub(crate) other_ports: bool,
+    /// Connections from outside the cluster arrive with the address of a node.
+    pub(crate) hides_source: bool,
     /// status.loadBalancer.ingress, in order.
     pub(crate) ingress: Vec<IngressAddress>,
 }
@@ -138,6 +140,8 @@ impl Service {
             external_name: non_empty(spec.field("externalName").decode()),
             ports,
             other_ports: !all_ports.items().all(is_tcp),
+            hides_source: matches!(spec.field("type").text(), Some("LoadBalancer" | "NodePort"))
+                && spec.field("externalTrafficPolicy").text() != Some("Local"),
             ingress: ingress.collect(),
         })
     }

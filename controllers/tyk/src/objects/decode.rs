@@ -8,8 +8,8 @@ use serde_json::Value;
 pub use super::meta::own_annotations;
 use super::{
     AuthenticationFilter, BackendTlsPolicy, ConfigMap, DecodeError, EndpointSlice, GATEWAY_GROUP, Gateway,
-    GatewayClass, HttpRoute, Key, KeyKind, ListenerSet, Namespace, OperatorContext, ReferenceGrant, Scope,
-    Secret, Service, TYK_GROUP, TykOasApiDefinition,
+    GatewayClass, HttpRoute, Key, KeyKind, LimitFilter, ListenerSet, Namespace, OperatorContext,
+    ReferenceGrant, Scope, Secret, Service, TYK_GROUP, TykOasApiDefinition,
 };
 
 /// The kinds that the model looks at.
@@ -26,6 +26,7 @@ pub enum Kind {
     OperatorContext,
     TykOasApiDefinition,
     AuthenticationFilter,
+    LimitFilter,
     Service,
     EndpointSlice,
     Secret,
@@ -36,7 +37,7 @@ pub enum Kind {
 const V1_OR_BETA: &[&str] = &["v1", "v1beta1"];
 
 /// Kinds with their API groups and the versions that are read: the same shape in each.
-const KINDS: [(Kind, &str, &[&str], &str); 15] = [
+const KINDS: [(Kind, &str, &[&str], &str); 16] = [
     (Kind::GatewayClass, GATEWAY_GROUP, V1_OR_BETA, "GatewayClass"),
     (Kind::Gateway, GATEWAY_GROUP, V1_OR_BETA, "Gateway"),
     (Kind::ListenerSet, GATEWAY_GROUP, &["v1"], "ListenerSet"),
@@ -57,6 +58,7 @@ const KINDS: [(Kind, &str, &[&str], &str); 15] = [
         &["v1alpha1"],
         "AuthenticationFilter",
     ),
+    (Kind::LimitFilter, ROUTEWRIGHT_GROUP, &["v1alpha1"], "LimitFilter"),
     (Kind::Service, "", &["v1"], "Service"),
     (Kind::EndpointSlice, "discovery.k8s.io", &["v1"], "EndpointSlice"),
     (Kind::Secret, "", &["v1"], "Secret"),
@@ -137,6 +139,7 @@ pub enum Object {
     OperatorContext(OperatorContext),
     TykOasApiDefinition(TykOasApiDefinition),
     AuthenticationFilter(AuthenticationFilter),
+    LimitFilter(LimitFilter),
     Service(Service),
     EndpointSlice(EndpointSlice),
     Secret(Secret),
@@ -157,6 +160,7 @@ impl Object {
             Self::OperatorContext(o) => (Kind::OperatorContext, &o.key),
             Self::TykOasApiDefinition(o) => (Kind::TykOasApiDefinition, &o.meta.key),
             Self::AuthenticationFilter(o) => (Kind::AuthenticationFilter, &o.meta.key),
+            Self::LimitFilter(o) => (Kind::LimitFilter, &o.meta.key),
             Self::Service(o) => (Kind::Service, &o.key),
             Self::EndpointSlice(o) => (Kind::EndpointSlice, &o.key),
             Self::Secret(o) => (Kind::Secret, &o.key),
@@ -194,6 +198,7 @@ impl Object {
             Kind::OperatorContext => Self::OperatorContext(OperatorContext::decode(value)?),
             Kind::TykOasApiDefinition => Self::TykOasApiDefinition(TykOasApiDefinition::decode(value)?),
             Kind::AuthenticationFilter => Self::AuthenticationFilter(AuthenticationFilter::decode(value)?),
+            Kind::LimitFilter => Self::LimitFilter(LimitFilter::decode(value)?),
             Kind::Service => Self::Service(Service::decode(value)?),
             Kind::EndpointSlice => Self::EndpointSlice(EndpointSlice::decode(value)?),
             Kind::Secret => Self::Secret(Secret::decode(value)?),

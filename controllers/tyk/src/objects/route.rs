@@ -48,7 +48,7 @@ pub struct HttpRoute {
     pub(crate) shared_with: Option<Arc<str>>,
     /// metadata.finalizers of a route that is being deleted, empty for any other.
     pub(crate) held_by: Box<[String]>,
-    /// The operator's own annotations of a route that is being deleted or that may have several leaves on a path, empty for
+    /// The operator's own annotations of a route that is being deleted or that may have several APIs on a path, empty for
     /// any other: they list its APIs.
     pub(crate) marks: Box<[(String, String)]>,
 }
@@ -261,6 +261,8 @@ pub struct Filters {
     pub mirrors: Vec<Mirror>,
     /// The name of the AuthenticationFilter, in the route's namespace.
     pub authentication: Option<Box<str>>,
+    /// The name of the LimitFilter, in the same namespace.
+    pub limit: Option<Box<str>>,
 }
 
 impl Filters {

@@ -6,18 +6,19 @@
 use std::sync::LazyLock;
 
 use routewright_crds::{
-    AuthenticationFilter, OperatorContext, TykOasApiDefinition,
+    AuthenticationFilter, LimitFilter, OperatorContext, TykOasApiDefinition,
     unknown_fields::{KnownFields, WrittenField, describe_problems, is_similar, list_root_fields},
 };
 use serde_json::{Value, json};
 
-use super::Problem;
+use super::{Problem, field::Field};
 
 pub(crate) static CONTEXT_FIELDS: LazyLock<KnownFields> = LazyLock::new(KnownFields::of::<OperatorContext>);
 pub(crate) static DEFINITION_FIELDS: LazyLock<KnownFields> =
     LazyLock::new(KnownFields::of::<TykOasApiDefinition>);
 pub(crate) static FILTER_FIELDS: LazyLock<KnownFields> =
     LazyLock::new(KnownFields::of::<AuthenticationFilter>);
+pub(crate) static LIMIT_FIELDS: LazyLock<KnownFields> = LazyLock::new(KnownFields::of::<LimitFilter>);
 
 const SLIP: &str = "and may be meant to limit access; correct, move or remove it";
 const TARGETS: &str = "targetRefs";
@@ -103,6 +104,30 @@ fn find_stray_targets<'a>(name: &str, value: &'a Value) -> Option<&'a Value> {
 /// Refuses every field outside of the spec, for a kind whose spec admits no unknown field either.
 pub(super) fn refuse_root_fields(known: &KnownFields, object: &Value) -> Vec<Problem> {
     refuse_where(known, object, |field| field.is_at_root())
+}
+
+/// Reads the spec of a filter, in which every unknown field is a problem.
+pub(super) fn read_strictly<T>(
+    known: &KnownFields,
+    object: &Value,
+    read: impl FnOnce(Field<'_>) -> T,
+) -> (T, Vec<Problem>) {
+    let (spec, mut problems) = Field::root(object, "spec").collect(read);
+    // Removing a misspelt check would be the wrong remedy.
+    for problem in &mut problems {
+        if problem.message.starts_with("is not supported") {
+            problem.message = "is unknown; correct its spelling or its indentation".to_owned();
+        }
+    }
+    problems.extend(refuse_root_fields(known, object));
+    (spec, problems)
+}
+
+/// Refuses the unknown fields that may be meant to say where a client's address comes from.
+pub(super) fn refuse_address_slips(object: &Value) -> Vec<Problem> {
+    refuse_where(&CONTEXT_FIELDS, object, |field| {
+        field.parent == "spec.clientAddress" || field.resembles_any(&["clientAddress", "trustedProxies"])
+    })
 }
 
 /// Refuses the unknown fields that may be meant to choose the routes of a definition.

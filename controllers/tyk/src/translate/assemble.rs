@@ -7,9 +7,9 @@ use super::{
         EVERY_PATH, EVERY_PATH_TEMPLATE, EXTENSION, OasApi, REQUEST_HEADERS, RESPONSE_HEADERS, Refusal,
         certificate_id, identity, object,
     },
-    base, cache, challenge, forms, invalid_requests,
+    base, cache, challenge, client_address, forms, invalid_requests, limits,
     middleware::{self, Middleware, override_forbidden, override_unreachable, transform},
-    observe, role, upstream,
+    observe, retry_after, role, upstream,
 };
 use crate::{
     objects::{
@@ -51,11 +51,14 @@ pub fn translate(plan: &ApiPlan) -> Result<OasApi, Refusal> {
         if let Some(ranked) = &plan.ranked {
             role::apply_role(root, plan, ranked, &id)?;
         }
+        client_address::remove_claims(object(root, EXTENSION)?, plan)?;
+        limits::apply_limits(root, plan)?;
         forms::refuse_damaged_forms(object(root, EXTENSION)?, plan)?;
         if plan.ranked.is_some() {
             remove_idle_operations(root);
         }
         challenge::apply_challenges(object(root, EXTENSION)?, plan)?;
+        retry_after::add_retry_after(object(root, EXTENSION)?, plan)?;
         observe::apply_observation(object(root, EXTENSION)?, plan)?;
     }
     Ok(OasApi { id, document })

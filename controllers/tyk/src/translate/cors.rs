@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::{
     api::{RESPONSE_HEADERS, Refusal, object},
-    edit::{JsonMap, enable_variables, find_global, find_operation, set_header},
+    edit::{JsonMap, choose_by_header, enable_variables, find_global, find_operation, set_header},
     middleware::{not_found, override_forbidden},
     triggers::{self, REQUEST_METHOD},
 };
@@ -46,9 +46,7 @@ fn name_methods(methods: &[Method]) -> Vec<String> {
 
 /// Returns the settings and versions of `info.versioning` that send preflights to their API, and other requests to `default`.
 pub(super) fn divert<'a>(preflights: &'a Preflights, default: &str) -> (Value, Vec<(String, &'a str)>) {
-    let settings = json!({
-        "name": "rw-self", "default": default, "fallbackToDefault": true, "location": "header", "key": REQUEST_METHOD,
-    });
+    let settings = choose_by_header(REQUEST_METHOD, default);
     let mut names = name_methods(&preflights.methods);
     names.sort();
     (

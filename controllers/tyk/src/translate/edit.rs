@@ -69,6 +69,11 @@ pub(super) fn set_header(transform: &mut JsonMap, name: &str, value: &str) {
     transform.insert("add".to_owned(), headers.into());
 }
 
+/// Returns the settings for a versioning by one header, whose other values lead to the version `default`.
+pub(super) fn choose_by_header(name: &str, default: &str) -> Value {
+    json!({"name": "rw-self", "default": default, "fallbackToDefault": true, "location": "header", "key": name})
+}
+
 /// Builds `info.versioning`, by which Tyk hands a request to another API before any middleware has touched it.
 pub(super) fn build_versioning<'a>(
     mut settings: Value,

@@ -85,6 +85,7 @@ pub(super) fn set_entrance(server: &mut Map<String, Value>, plan: &ApiPlan, rank
             let path = match &ranked.role {
                 Role::Leaf(leaf) if !leaf.keeps_path => return,
                 Role::Leaf(leaf) if leaf.is_scripted_redirect() => WHOLE_PATH,
+                Role::Gate(_) => WHOLE_PATH,
                 // A Dashboard may refuse a path that another API has.
                 Role::Redirector => &format!("/{id}"),
                 // The paths of a definition lie below the listen path, whether or not Tyk strips it.
@@ -187,6 +188,8 @@ type Template = (String, String);
 fn choose_template(plan: &ApiPlan, kind: PathKind, role: &Role) -> Template {
     let root = |pattern: String| ("/".to_owned(), pattern);
     let folder = escape(plan.path.trim_start_matches('/'));
+    let takes_whole_path =
+        matches!(role, Role::Gate(_)) || role.as_leaf().is_some_and(|leaf| leaf.is_scripted_redirect());
     match role {
         // Tyk fails to pass a request on if a `%` of its decoded path lies behind the listen path, before or after the rewrite.
         Role::Selector(selector)
@@ -200,7 +203,7 @@ fn choose_template(plan: &ApiPlan, kind: PathKind, role: &Role) -> Template {
                 (None, false) => format!("{rewritten}|{folder}(?:/(?s:.*%)?|$)"),
             })
         }
-        Role::Leaf(leaf) if leaf.is_scripted_redirect() && kind == PathKind::Prefix => {
+        _ if takes_whole_path && kind == PathKind::Prefix => {
             if folder.is_empty() {
                 root("a^/|(?s:.*)".to_owned())
             } else {

@@ -27,6 +27,24 @@ pub(super) fn build_refusal(code: u16) -> Value {
     json!({"statusCode": code, "body": NO_BODY, "headers": {STATUS: status}})
 }
 
+/// Gives each of [`REFUSALS`] its status, unless the document has a rule for it.
+pub(super) fn word_refusals(extension: &mut JsonMap) -> Result<(), Refusal> {
+    for (code, _) in REFUSALS {
+        let path = format!("/value/{code}/0");
+        let has_own = extension
+            .get("errorOverrides")
+            .is_some_and(|all| all.pointer(&path).is_some());
+        if !has_own {
+            override_error(
+                extension,
+                &code.to_string(),
+                json!({"response": build_refusal(code)}),
+            )?;
+        }
+    }
+    Ok(())
+}
+
 pub(super) fn apply_calls(
     extension: &mut JsonMap,
     plan: &ApiPlan,
@@ -40,18 +58,8 @@ pub(super) fn apply_calls(
         "response": {"statusCode": 503, "body": NO_BODY, "headers": {STATUS: UNAVAILABLE, "grpc-message": "no backend answers"}},
     });
     override_error(extension, "500", unavailable)?;
-    for (code, _) in REFUSALS {
-        let path = format!("/value/{code}/0");
-        let has_own = extension
-            .get("errorOverrides")
-            .is_some_and(|all| all.pointer(&path).is_some());
-        if plan.base.is_some() && !has_own {
-            override_error(
-                extension,
-                &code.to_string(),
-                json!({"response": build_refusal(code)}),
-            )?;
-        }
+    if plan.base.is_some() {
+        word_refusals(extension)?;
     }
     // Tyk would fill in `$tyk_meta` in the client's text, and a definition's keys have such data.
     let is_original = type_ == CallType::Original && plan.base.is_none();

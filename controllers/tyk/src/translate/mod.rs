@@ -6,7 +6,8 @@
 //! |---|---|
 //! | `upstream`, `middleware`, `rewrite`, `token_free` | write the targets, methods and paths for `assemble` |
 //! | `role` | adapts the document with extensions, by `entrance`, `selector`, `ways`, `triggers`, `cors`, `redirect`, `mirror`, `session` and `grpc` |
-//! | `challenge`, `invalid_requests` | word the refusals of a JWT filter, and of validation |
+//! | `challenge`, `invalid_requests`, `retry_after` | word the refusals of a JWT filter, of validation, and of rates |
+//! | `client_address`, `limits` | remove forged headers, and apply a LimitFilter |
 //! | `cache` | keeps the clients of a definition's cache apart |
 //! | `edit`, `script` | make the edits that several roles share |
 //! | `observe`, `stamp` | add what logs, metrics and traces need, and the owner |
@@ -22,6 +23,7 @@ pub mod base;
 mod cache;
 mod certain;
 mod challenge;
+mod client_address;
 mod closed_copy;
 mod cors;
 mod edit;
@@ -29,12 +31,14 @@ mod entrance;
 mod forms;
 mod grpc;
 mod invalid_requests;
+pub(crate) mod limits;
 mod middleware;
 mod mirror;
 pub(crate) mod needs;
 mod observe;
 mod port;
 mod redirect;
+mod retry_after;
 mod rewrite;
 mod role;
 mod script;

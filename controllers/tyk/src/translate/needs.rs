@@ -5,7 +5,10 @@ use std::sync::Arc;
 use serde_json::{Map, Value};
 
 use super::{api::EXTENSION, base};
-use crate::{openapi::has_cache, verdict::ranked::Scopes};
+use crate::{
+    openapi::{has_cache, read_field},
+    verdict::ranked::Scopes,
+};
 
 /// The settings of a definition that decide how its leaves are planned.
 #[derive(Clone, Debug, Default)]
@@ -29,6 +32,8 @@ pub(crate) struct DefinitionNeeds {
     pub(crate) has_client_certificates: bool,
     /// Tyk admits or blocks clients by an address that it reads from their headers.
     pub(crate) has_address_lists: bool,
+    /// The definition has the field for such lists, or lets OPTIONS skip every middleware.
+    has_early_fields: bool,
 }
 
 /// Whether an object has `enabled: true`. Tyk reads the key in any case.
@@ -70,6 +75,13 @@ fn depends_on_entrance(root: &Map<String, Value>) -> bool {
         || base::entries(root).is_some_and(|all| !all.is_empty())
 }
 
+fn has_early_fields(document: &Value) -> bool {
+    let lists = [EXTENSION, "server", "ipAccessControl"];
+    let passing = [EXTENSION, "middleware", "global", "cors", "optionsPassthrough"];
+    lists.into_iter().try_fold(document, read_field).is_some()
+        || passing.into_iter().try_fold(document, read_field) == Some(&Value::Bool(true))
+}
+
 impl DefinitionNeeds {
     pub(crate) fn of(document: &Value) -> Self {
         let Some(root) = document.as_object() else {
@@ -104,7 +116,13 @@ impl DefinitionNeeds {
             has_batches: is_on(find(&["server", "batchProcessing"])),
             has_client_certificates: is_on(find(&["server", "clientCertificates"])),
             has_address_lists: is_on(find(&["server", "ipAccessControl"])),
+            has_early_fields: has_early_fields(document),
         }
+    }
+
+    /// Whether Tyk may judge a request, or pass it on, before the leaf has changed its headers or applied a LimitFilter.
+    pub(crate) fn acts_early(&self) -> bool {
+        self.has_early_fields || self.versioning.is_some()
     }
 
     /// Returns the needs of a definition that cannot be read, and whose kept APIs may check scopes.

@@ -7,13 +7,15 @@ use serde_json::{Value, json};
 
 use super::{
     api::{EXTENSION, REQUEST_HEADERS, Refusal, object},
-    base, cors,
+    base,
+    client_address::{FORWARDED_PROTO, NO_HEADER},
+    cors,
     edit::{
-        JsonMap, build_own_proxy, build_versioning, find_global, find_operation, refuse_other_methods,
-        remove_header, set_header,
+        JsonMap, build_own_proxy, build_versioning, choose_by_header, find_global, find_operation,
+        refuse_other_methods, remove_header, set_header,
     },
     entrance::set_entrance,
-    grpc,
+    grpc, limits,
     middleware::not_found,
     mirror, needs, redirect, selector, session, upstream, ways,
 };
@@ -21,11 +23,11 @@ use crate::{
     objects::route::Method,
     verdict::{
         ApiPlan,
+        gate::{Diversion, Gate},
         ranked::{Entrance, Forwarder, Leaf, Preflights, RankedApi, Role},
     },
 };
 
-const FORWARDED_PROTO: &str = "X-Forwarded-Proto";
 const FORWARDED_CERTIFICATE: &str = "X-Forwarded-Client-Cert";
 
 /// Adapts a document that holds what the plan means without extensions.
@@ -64,6 +66,8 @@ pub(super) fn apply_role(
             }
             set_upstream(extension, target)
         }
+        Role::Gate(gate) => apply_gate(extension, plan, gate, &ranked.entrance),
+        Role::Limiter(limiter) => set_upstream(extension, &limiter.leaf),
         Role::Selector(selector) => {
             selector::apply_selector(extension, plan, selector)?;
             set_upstream(extension, &selector.dispatcher)
@@ -83,6 +87,38 @@ pub(super) fn apply_role(
             redirect::apply_redirector(root, plan)
         }
     }
+}
+
+fn apply_gate(
+    extension: &mut JsonMap,
+    plan: &ApiPlan,
+    gate: &Gate,
+    entrance: &Entrance,
+) -> Result<(), Refusal> {
+    match gate
+        .diversion
+        .as_ref()
+        .filter(|_| *entrance != Entrance::Internal)
+    {
+        None => {}
+        Some(Diversion::Preflights(preflights)) => divert_preflights(extension, Some(preflights))?,
+        Some(Diversion::H2c(side)) => {
+            let versions = [("h2c".to_owned(), side.as_str())];
+            set_versioning(
+                extension,
+                build_versioning(choose_by_header("Upgrade", "self"), versions),
+            )?;
+        }
+    }
+    if gate.drops_upgrade {
+        for name in ["Upgrade", "HTTP2-Settings"] {
+            remove_header(find_global(extension, REQUEST_HEADERS)?, name);
+        }
+    }
+    if let Some(counted) = gate.limits.as_ref().filter(|limits| limits.rate.is_some()) {
+        limits::add_ticket(extension, plan, counted)?;
+    }
+    set_upstream(extension, &gate.next)
 }
 
 fn set_upstream(extension: &mut JsonMap, id: &str) -> Result<(), Refusal> {
@@ -115,8 +151,7 @@ fn build_forwarding(forwarder: &Forwarder) -> Value {
     let (mut settings, mut versions) = match (&forwarder.preflight, &forwarder.versioning) {
         (Some(preflights), _) => cors::divert(preflights, LEAF),
         (None, Some(theirs)) => (serde_json::from_str(theirs).unwrap_or_default(), Vec::new()),
-        // No header has a colon in its name.
-        (None, None) => (json!({"location": "header", "key": "rw:none"}), Vec::new()),
+        (None, None) => (json!({"location": "header", "key": NO_HEADER}), Vec::new()),
     };
     if let Some(settings) = settings.as_object_mut() {
         settings.insert("name".to_owned(), "rw-self".into());
@@ -163,7 +198,11 @@ fn apply_leaf(root: &mut JsonMap, plan: &ApiPlan, leaf: &Leaf, entrance: &Entran
     let extension = object(root, EXTENSION)?;
     // Tyk drops an upgrade if `Connection` is a list, as Firefox sends it.
     let connection = leaf.has_websockets.then_some("Upgrade");
-    for (name, value) in [(FORWARDED_PROTO, leaf.protocol), ("Connection", connection)] {
+    // Only a proxy in front knows the scheme that the client used.
+    let protocol = leaf
+        .protocol
+        .filter(|_| plan.address_source.count_proxies().is_none());
+    for (name, value) in [(FORWARDED_PROTO, protocol), ("Connection", connection)] {
         let mut edited = add.iter().chain(&remove).filter_map(base::header);
         if let Some(value) = value.filter(|_| !edited.any(|other| other.eq_ignore_ascii_case(name))) {
             set_header(find_global(extension, REQUEST_HEADERS)?, name, value);

@@ -21,6 +21,8 @@ pub struct Changes {
     pub definitions: BTreeSet<Key>,
     /// AuthenticationFilters. Only the index fills this set: the verdict follows from the object alone.
     pub filters: BTreeSet<Key>,
+    /// LimitFilters, likewise.
+    pub limit_filters: BTreeSet<Key>,
     /// OperatorContexts. Only the index fills this set: no stage of the model decides about a context.
     pub contexts: BTreeSet<Key>,
 }
@@ -36,6 +38,7 @@ impl Changes {
             Kind::BackendTlsPolicy => self.policies.insert(key.clone()),
             Kind::TykOasApiDefinition => self.definitions.insert(key.clone()),
             Kind::AuthenticationFilter => self.filters.insert(key.clone()),
+            Kind::LimitFilter => self.limit_filters.insert(key.clone()),
             Kind::OperatorContext => self.contexts.insert(key.clone()),
             _ => false,
         };
@@ -50,6 +53,7 @@ impl Changes {
             Kind::BackendTlsPolicy => self.policies.contains(key),
             Kind::TykOasApiDefinition => self.definitions.contains(key),
             Kind::AuthenticationFilter => self.filters.contains(key),
+            Kind::LimitFilter => self.limit_filters.contains(key),
             Kind::OperatorContext => self.contexts.contains(key),
             _ => false,
         }
@@ -63,6 +67,7 @@ impl Changes {
         self.policies.extend(other.policies);
         self.definitions.extend(other.definitions);
         self.filters.extend(other.filters);
+        self.limit_filters.extend(other.limit_filters);
         self.contexts.extend(other.contexts);
     }
 }

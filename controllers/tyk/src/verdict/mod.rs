@@ -7,6 +7,8 @@
 
 mod base;
 mod changes;
+pub mod gate;
+mod limits;
 pub mod partner;
 pub mod ranked;
 pub mod shared;
@@ -24,6 +26,7 @@ use sha2::{Digest as _, Sha256};
 
 use crate::objects::{
     Key, KeyKind,
+    client_address::AddressSource,
     core::Certificate,
     hex,
     managed::{Infrastructure, ManagedSettings},
@@ -291,6 +294,7 @@ pub struct ManagedPlane {
     /// A route of the Gateway has a backend that speaks HTTP/2 without TLS.
     pub(crate) has_h2c_backend: bool,
     pub(crate) cache: CacheUse,
+    pub(crate) address_source: AddressSource,
     /// The listener ports that demand client certificates.
     pub(crate) strict_ports: BTreeSet<u16>,
     /// The Gateway names a certificate for backends, which is in Tyk's store.
@@ -450,6 +454,8 @@ pub struct ApiPlan {
     pub tags: Arc<[String]>,
     /// How closely the Gateway's requests are observed.
     pub observation: ObservationLevel,
+    /// Where Tyk learns a client's address.
+    pub address_source: AddressSource,
     /// Certificates of the listeners that yielded the host, sorted; empty without a host.
     pub certificates: Vec<CertificateUse>,
     /// The Gateway's certificate for backends that speak TLS.
@@ -478,6 +484,7 @@ impl ApiPlan {
     pub(crate) fn caches(&self) -> bool {
         self.base.as_ref().is_some_and(|base| base.caches)
             && self.host.as_ref().is_some_and(|host| !host.starts_with('*'))
+            && !self.shares_session()
     }
 
     /// Whether Tyk parses forms for the claims that the API passes on, so that a rewrite must refuse those without a length.

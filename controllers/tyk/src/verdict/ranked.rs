@@ -6,7 +6,11 @@
 
 use std::sync::Arc;
 
-use super::target::Target;
+pub use super::gate::Preflights;
+use super::{
+    gate::{Gate, Gating, Limiter},
+    target::Target,
+};
 use crate::objects::{
     pattern::MAX_GROWTH,
     route::{Cors, Method, PathRewrite, ValueMatch},
@@ -27,6 +31,11 @@ pub(crate) const HOP_PATH: &str = "/rw-";
 /// Stands for every host that is the id of an API. A client that sends `GET tyk://<id>/path` to any open API gets the API with
 /// that id, whatever its port and listen path. The id is then the request's host, so a guard for such hosts stops this.
 pub(crate) const ID_HOSTS: &str = "gwapi-*";
+
+pub(crate) fn is_hop_path(path: &str) -> bool {
+    let digest = path.strip_prefix(HOP_PATH).unwrap_or_default();
+    digest.len() > 16 && digest.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
 
 /// Counts the segments of a path; `/` has none.
 pub(crate) fn count_segments(path: &str) -> usize {
@@ -112,6 +121,10 @@ pub enum Role {
     /// Passes every request to the leaf with this id, with the query in its path: a redirect can read only the path.
     /// Preflights go to their own API.
     QueryCarrier(String, Option<Preflights>),
+    /// Changes the headers that Tyk reads before a leaf could change them.
+    Gate(Arc<Gate>),
+    /// Applies a LimitFilter, and passes the request to a leaf.
+    Limiter(Arc<Limiter>),
     /// Picks the first branch that fits, and passes the request to its dispatcher.
     Selector(Arc<Selector>),
     /// Passes a request to the leaf that the selector picked. Answers 404 without one.
@@ -146,6 +159,8 @@ impl Role {
             Self::ServerName(_) => "server-name",
             Self::Redirector => "redirector",
             Self::Forwarder(_) | Self::QueryCarrier(..) => "forwarder",
+            Self::Gate(_) => "gate",
+            Self::Limiter(_) => "limiter",
             Self::Selector(_) => "selector",
             Self::Preflight(..) => "preflight",
             Self::Dispatcher(_) => "dispatcher",
@@ -189,6 +204,8 @@ pub struct Leaf {
     pub rejects_misses: bool,
     /// The part that this hop plays in mirroring.
     pub mirroring: Option<Mirroring>,
+    /// Clients reach the leaf only through a gate or a selector.
+    pub gating: Option<Gating>,
     /// This hop begins sessions.
     pub sessions: Option<Arc<NewSessions>>,
 }
@@ -328,15 +345,6 @@ impl Leaf {
         }
         (found, self.ways.is_empty())
     }
-}
-
-/// The API that answers the preflights for a leaf.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Preflights {
-    /// The API's id.
-    pub id: String,
-    /// The methods that a preflight may ask for. Empty for any.
-    pub methods: Vec<Method>,
 }
 
 /// The settings of a forwarder.

@@ -45,6 +45,8 @@ pub enum Spared {
     WhollyProtected,
     /// Those that were made from a filter with this digest of its checks.
     Filtered(String),
+    /// Those that check the networks with this digest, and that the second value spares too.
+    Listed(String, Option<Box<Spared>>),
     /// Protected ones, and those that were made from this definition, which may ask for no credential.
     ProtectedOrFrom(Key),
     /// Wholly protected ones, and those that send every request to a login.

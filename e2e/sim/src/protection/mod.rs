@@ -1,6 +1,7 @@
-//! The histories with AuthenticationFilters, in which each route but those of `neighbours` and `logins` demands authentication from its creation on. `steps` draws
+//! The histories with AuthenticationFilters, in which each route but those of `neighbours`, `limits` and `logins` demands authentication from its creation on. `steps` draws
 //! them and `rules` judges them. They have seeds of their own, so they change no other history.
 
+mod limits;
 mod logins;
 mod neighbours;
 mod rules;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::{NAMESPACE, OWN_HEADER, RULES, has_filters, logins, neighbours};
+use super::{NAMESPACE, OWN_HEADER, RULES, has_filters, limits, logins, neighbours};
 use crate::{oracle::Judgement, world::World};
 
 fn text(value: &Value) -> &str {
@@ -31,9 +31,9 @@ pub fn judge_loaded(world: &World) {
         return;
     };
     for (id, document) in site.handle.loaded() {
-        if find_authentication(&document)["enabled"] != true
-            && RULES.iter().any(|(_, port)| reaches(&document, *port))
-        {
+        let is_open = find_authentication(&document)["enabled"] != true
+            && RULES.iter().any(|(_, port)| reaches(&document, *port));
+        if is_open || (reaches(&document, limits::PORT) && limits::is_exposed(&document)) {
             world
                 .judge
                 .violated("protection.open", format!("{id} is open: {document}"));
@@ -78,8 +78,12 @@ fn read_check(world: &World, name: &str) -> Option<String> {
 }
 
 fn list_policies(document: &Value) -> impl Iterator<Item = String> {
-    let ids = find_authentication(document)["securitySchemes"]["filter"]["defaultPolicies"].as_array();
-    ids.into_iter().flatten().map(|id| text(id).to_owned())
+    let schemes = find_authentication(document)["securitySchemes"].as_object();
+    let lists = schemes
+        .into_iter()
+        .flatten()
+        .filter_map(|(_, one)| one["defaultPolicies"].as_array());
+    lists.flatten().map(|id| text(id).to_owned())
 }
 
 /// Judges the documents of each rule. Returns whether the route's documents are only kept.
@@ -160,12 +164,13 @@ pub fn judge_end(world: &World) -> Judgement {
             enabled,
         );
     }
-    let mut has_kept = false;
+    let limited = Vec::from_iter(documents.iter().filter(|one| reaches(one, limits::PORT)));
+    let mut has_kept = limits::judge_limits(world, &limited, &mut judgement);
     neighbours::judge_neighbours(world, &documents, &mut judgement);
     logins::judge_login(world, &documents, &mut judgement);
     let mut routes = world.server.list("HTTPRoute", NAMESPACE);
     routes.retain(|route| !text(&route["metadata"]["name"]).starts_with(neighbours::PREFIX));
-    routes.retain(|route| route["metadata"]["name"] != logins::ROUTE);
+    routes.retain(|route| ![logins::ROUTE, limits::NAME].contains(&text(&route["metadata"]["name"])));
     for route in routes {
         has_kept |= judge_route(world, &route, &documents, &mut judgement);
     }

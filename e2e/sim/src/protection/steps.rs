@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::{DEMAND, NAMESPACE, OWN_HEADER, RULES, logins, neighbours};
+use super::{DEMAND, NAMESPACE, OWN_HEADER, RULES, limits, logins, neighbours};
 use crate::{
     history::{self, Action, History, Step, Target},
     outside::Mood,
@@ -23,11 +23,12 @@ fn build_object(version: &str, kind: &str, name: &str, spec: &Value) -> Value {
 }
 
 fn build_platform(has_demand: bool) -> [Value; 2] {
-    let ports =
-        RULES
-            .iter()
-            .map(|(_, port)| *port)
-            .chain([neighbours::PORT, logins::PORT, logins::OPEN_PORT]);
+    let ports = RULES.iter().map(|(_, port)| *port).chain([
+        neighbours::PORT,
+        limits::PORT,
+        logins::PORT,
+        logins::OPEN_PORT,
+    ]);
     let ports: Value = ports
         .map(|port| json!({"name": format!("p{port}"), "port": port}))
         .collect();
@@ -163,7 +164,11 @@ pub fn write(seed: u64) -> History {
     let mut beside = (extensions && !has_gateway_demand).then(|| Random::seeded(!seed));
     actions.extend(beside.iter().flat_map(|_| neighbours::prepare()));
     let mut portal = Random::seeded(seed.rotate_left(32));
+    let mut office = Random::seeded(seed.rotate_left(16));
     for _ in 0..author.random.between(25, 50) {
+        if beside.is_some() && office.chance(1, 4) {
+            actions.extend(limits::draw_change(&mut office));
+        }
         if portal.chance(1, 5) {
             actions.extend(logins::draw_change(&mut portal));
         }

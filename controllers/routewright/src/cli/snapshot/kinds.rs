@@ -105,6 +105,9 @@ pub const FILTER: ObjectKind = ObjectKind::new(
     "AuthenticationFilter",
     "authenticationfilters",
 );
+/// LimitFilter
+pub const LIMIT_FILTER: ObjectKind =
+    ObjectKind::new("routewright.dev/v1alpha1", "LimitFilter", "limitfilters");
 /// Ingress
 pub const INGRESS: ObjectKind = ObjectKind::new(NETWORKING, "Ingress", "ingresses");
 /// NetworkPolicy.
@@ -156,4 +159,5 @@ pub const DIAGNOSED: &[(ObjectKind, &[&str])] = &[
     (SECURITY_POLICY, &["policy", "tykpolicies"]),
     (SESSION, &["session"]),
     (FILTER, &["filter", "authfilter"]),
+    (LIMIT_FILTER, &["limit"]),
 ];

@@ -22,12 +22,12 @@ use crate::cli::{
 use routewright_tyk::{
     Settings,
     access::{
-        filter::list_policies,
+        filter_policies::list_policies,
         policy::{NamedRoute, POLICY},
     },
     controllers::httproute::format_parent_ref,
     installation::extension::Extension,
-    model::{Model, judge_filter, warn_of_filter},
+    model::{Model, judge_filter, judge_limit_filter, warn_of_filter},
     objects::{Event, Key, KeyKind, Kind, Object, route::ParentRef},
     translate::{translate, translate_port},
     verdict::{Notice, ParentVerdict, PortDemand, RouteVerdict},
@@ -44,7 +44,7 @@ pub struct Answer {
     /// The APIs that the redirects and mirrors of a Gateway share.
     #[serde(rename = "sharedApis", skip_serializing_if = "Vec::is_empty")]
     pub shared_apis: Vec<SharedApi>,
-    /// The policies that Tyk would get for AuthenticationFilters.
+    /// The policies that Tyk would get for filters.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub policies: Vec<Value>,
     /// What each served rule demands. The statuses say the same, so only the table prints this.
@@ -225,6 +225,10 @@ impl Answer {
                     self.rejected |= !filter.problems.is_empty();
                     self.record_notices(*kind, key, warn_of_filter(filter).as_slice());
                     Some(json!({"conditions": format_conditions([&judge_filter(filter)], generation)}))
+                }
+                Object::LimitFilter(filter) if settings.has_policies => {
+                    self.rejected |= !filter.problems.is_empty();
+                    Some(json!({"conditions": format_conditions([&judge_limit_filter(filter)], generation)}))
                 }
                 _ => continue,
             };
@@ -529,7 +533,9 @@ fn describe_remedy(kind: Kind, key: &Key, settings: &Settings) -> String {
         Kind::ConfigMap => {
             "add it: it holds the document of a definition, or the CAs of a Gateway".to_owned()
         }
-        Kind::AuthenticationFilter => "add it, or the rules that name it answer 500".to_owned(),
+        Kind::AuthenticationFilter | Kind::LimitFilter => {
+            "add it, or the rules that name it answer 500".to_owned()
+        }
         Kind::HttpRoute
         | Kind::GrpcRoute
         | Kind::BackendTlsPolicy

@@ -43,6 +43,7 @@ pub(in crate::cli) fn gather_input(
         kinds::SECURITY_POLICY,
         kinds::SESSION,
         kinds::FILTER,
+        kinds::LIMIT_FILTER,
         kinds::SERVICE,
         kinds::TLS_POLICY,
         kinds::NAMESPACE,

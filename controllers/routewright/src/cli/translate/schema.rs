@@ -19,8 +19,8 @@ use k8s_openapi::{
 use kube::CustomResourceExt;
 use kube_cel::CompiledSchema;
 use routewright_crds::{
-    AuthenticationFilter, GarageBucket, GarageCluster, GarageKey, GarageReferenceGrant, SecurityPolicy,
-    TykSession,
+    AuthenticationFilter, GarageBucket, GarageCluster, GarageKey, GarageReferenceGrant, LimitFilter,
+    SecurityPolicy, TykSession,
     tyk::{OperatorContext, TykOasApiDefinition},
 };
 use routewright_tyk::objects::Kind;
@@ -139,6 +139,7 @@ static KNOWN: LazyLock<Vec<KnownKind>> = LazyLock::new(|| {
         KnownKind::own::<SecurityPolicy>(kinds::SECURITY_POLICY),
         KnownKind::own::<TykSession>(kinds::SESSION),
         KnownKind::own::<AuthenticationFilter>(kinds::FILTER),
+        KnownKind::own::<LimitFilter>(kinds::LIMIT_FILTER),
         KnownKind::own::<GarageBucket>(kinds::BUCKET),
         KnownKind::own::<GarageCluster>(kinds::GARAGE_CLUSTER),
         KnownKind::own::<GarageKey>(kinds::KEY),

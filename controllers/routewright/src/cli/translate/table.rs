@@ -70,6 +70,7 @@ pub(super) fn render(answer: &Answer) -> String {
         ),
         render_condition(answer, "TykOasApiDefinition", "Accepted"),
         render_condition(answer, "AuthenticationFilter", "Accepted"),
+        render_condition(answer, "LimitFilter", "Accepted"),
         render_table(HEADING, answer.rules.iter().map(RuleDemands::to_row)),
         render_condition(answer, "SecurityPolicy", "Ready"),
         render_condition(answer, "TykSession", "Ready"),

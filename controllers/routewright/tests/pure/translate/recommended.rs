@@ -91,8 +91,10 @@ fn the_stories_cover_each_role() {
     let all = [
         "dispatcher",
         "forwarder",
+        "gate",
         "guard",
         "leaf",
+        "limiter",
         "preflight",
         "selector",
         "shortcut",

@@ -15,7 +15,7 @@ use super::{
 };
 
 /// The shapes that get every definition. The stand-in gets the first three.
-const WITH_DEFINITIONS: [&str; 8] = [
+const WITH_DEFINITIONS: [&str; 10] = [
     "plain",
     "header",
     "method-only",
@@ -24,6 +24,8 @@ const WITH_DEFINITIONS: [&str; 8] = [
     "host-rewrite",
     "cors",
     "split",
+    "rate",
+    "websocket",
 ];
 
 /// One shape with one definition: alone, and then with each neighbour.
@@ -121,7 +123,7 @@ fn list_families(stage: &Stage, tally: &mut Tally) -> Vec<Family> {
             if is_real { &NEIGHBOURS } else { neighbours },
             requests,
         ));
-        if is_real && ["plain", "header", "prefix-rewrite"].contains(&name) {
+        if is_real && ["plain", "header", "prefix-rewrite", "rate", "websocket"].contains(&name) {
             families.extend(Family::new(shape, Some(&CORPUS), &NEIGHBOURS[..2], Vec::new()));
         }
         // Gateway API does not say how a CORS filter combines with a definition's CORS.
@@ -222,6 +224,9 @@ pub(super) fn play_families(stage: &Stage, mut families: Vec<Family>, tally: &mu
             }
             None => {}
         }
+    }
+    for policy in &translation.policies {
+        stage.post("/tyk/policies", policy);
     }
     stage.load(&BTreeMap::new(), &translation.documents);
     for family in &families {

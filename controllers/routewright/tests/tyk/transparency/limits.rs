@@ -74,7 +74,7 @@ pub(super) fn covers(
         "BlockedAs404" => {
             matches!(definition, "block" | "internal") && *kind == Kind::Status(404) && wanted == "403"
         }
-        "FormBodies" => {
+        "FormBodies" | "FormsWithRate" => {
             let is_form = request
                 .header("content-type")
                 .is_some_and(|one| one.starts_with(FORM));

@@ -396,6 +396,9 @@ impl Case<'_> {
         }
         let host = selection.find_filter("urlRewrite")["hostname"].as_str();
         wanted.insert("host".to_owned(), host.unwrap_or(self.host).to_owned());
+        if selection.find_filter("extensionRef")["kind"] == "LimitFilter" {
+            wanted.remove("x-forwarded-for");
+        }
         let entry = wanted.entry("x-forwarded-for".to_owned());
         entry
             .and_modify(|old| old.push_str(", "))

@@ -12,7 +12,7 @@ use super::{
 };
 
 /// Names and rules, in the shorthand of [`parse_rules`]. The Service `c` belongs to the neighbour.
-pub(super) const SHAPES: [(&str, &str); 23] = [
+pub(super) const SHAPES: [(&str, &str); 28] = [
     ("plain", "[{matches: [{APP}], TO_A}]"),
     ("root", "[{TO_A}]"),
     ("two-prefixes", "[{matches: [{APP}], TO_A}, {TO_B}]"),
@@ -68,12 +68,34 @@ pub(super) const SHAPES: [(&str, &str); 23] = [
         "[{matches: [{APP}], backendRefs: [{name: a, port: 80, weight: 2}, {name: b, port: 80, weight: 1}]}]",
     ),
     ("split", "[{matches: [{APP}], backendRefs: [{name: a, port: 80}, {name: b, port: 80, filters: [TRACK]}]}]"),
+    ("networks", "[{matches: [{APP}], TO_A, filters: [NETWORKS]}]"),
+    ("rate", "[{matches: [{APP}], TO_A, filters: [RATE]}]"),
+    ("per-address", "[{matches: [{APP}], TO_A, filters: [PER_ADDRESS]}]"),
+    (
+        "rate-prefix",
+        "[{matches: [{APP}], TO_A,
+           filters: [RATE, {type: URLRewrite, urlRewrite: {path: {type: ReplacePrefixMatch, replacePrefixMatch: /v2}}}]}]",
+    ),
+    ("websocket", "[{matches: [{APP}], backendRefs: [{name: a, port: 81}]}]"),
+];
+
+/// The LimitFilters of the namespace `red`. They admit every request of the test.
+pub(super) const LIMIT_FILTERS: [(&str, &str); 3] = [
+    ("networks", "{allow: [127.0.0.1]}"),
+    ("rate", "{rate: {requests: 1000000, per: 1s, by: Route}}"),
+    ("per-address", "{rate: {requests: 1000000, per: 1s, by: Address}}"),
 ];
 
 /// Expands the words in capitals, and parses the rules.
 pub(super) fn parse_rules(text: &str) -> Value {
     let cors = format!("{{type: CORS, cors: {{allowOrigins: ['{ORIGIN}'], allowMethods: [GET, PUT]}}}}");
+    let [networks, rate, per_address] = LIMIT_FILTERS.map(|(name, _)| {
+        format!("{{type: ExtensionRef, extensionRef: {{group: routewright.dev, kind: LimitFilter, name: {name}}}}}")
+    });
     let words = [
+        ("NETWORKS", networks.as_str()),
+        ("RATE", &rate),
+        ("PER_ADDRESS", &per_address),
         ("APP", "path: {type: PathPrefix, value: /app}"),
         ("CANARY", "headers: [{name: X-Canary, value: '1'}]"),
         ("NEIGHBOUR", "headers: [{name: X-Neighbour, value: '1'}]"),

@@ -14,7 +14,7 @@ use tokio::runtime::Runtime;
 use super::{
     duplex,
     request::{Exchange, PATIENCE, Request},
-    scenario::Scenario,
+    scenario::{LIMIT_FILTERS, Scenario},
     site::{BACKENDS, context, edge, object, service, yaml},
     tally::Tally,
     translation::Translation,
@@ -58,6 +58,16 @@ pub(super) fn run(part: &str, is_real: bool, modes: &[Mode], play: fn(&Stage, &m
         silent += tally.count_silent();
     }
     assert!(silent == 0, "{silent} silent differences");
+}
+
+/// Builds a Service whose port 81 declares WebSockets.
+fn build_backend(key: &str, authority: &str) -> [Value; 2] {
+    let [mut service, mut slice] = service(key, authority);
+    service["spec"]["ports"] =
+        yaml("[{name: http, port: 80}, {name: ws, port: 81, appProtocol: kubernetes.io/ws}]");
+    let port = slice["ports"][0]["port"].take();
+    slice["ports"] = json!([{"name": "http", "port": port}, {"name": "ws", "port": port}]);
+    [service, slice]
 }
 
 pub(super) struct Stage {
@@ -125,9 +135,18 @@ impl Stage {
             for namespace in ["red", "blue"] {
                 stage
                     .platform
-                    .extend(service(&format!("{namespace}/{name}"), authority));
+                    .extend(build_backend(&format!("{namespace}/{name}"), authority));
             }
         }
+        stage.platform.extend(LIMIT_FILTERS.map(|(name, spec)| {
+            object(
+                "routewright.dev/v1alpha1",
+                "LimitFilter",
+                &format!("red/{name}"),
+                0,
+                yaml(spec),
+            )
+        }));
         stage.add_platform(has_settings, variant);
         stage
     }

@@ -30,6 +30,8 @@ fn format_title(object: &Value) -> String {
 pub(super) struct Translation {
     /// By API id.
     pub(super) documents: BTreeMap<String, Value>,
+    /// Those of filters.
+    pub(super) policies: Vec<Value>,
     /// API ids by `namespace/name` of the route.
     ids: BTreeMap<String, Vec<String>>,
     /// By `Kind namespace/name`. A route has the conditions of all its parents.
@@ -80,6 +82,7 @@ impl Translation {
         let conditions = items(&printed["statuses"]).map(read_conditions).collect();
         Ok(Self {
             documents,
+            policies: items(&printed["policies"]).cloned().collect(),
             ids,
             conditions,
         })

@@ -563,7 +563,7 @@ fn cleanup_takes_policies_and_keys_out_of_tyk_and_frees_their_objects() {
         );
         site.server
             .edit("TykSession", "shop", "ada", json!({"spec": {"alias": "new"}}));
-        let (_, why) = run(&["why", "session/shop/ada"]);
+        let (_, why) = run(&["why", "-v", "session/shop/ada"]);
         assert!(
             why.contains("StatusOutdated") && why.contains("SecurityPolicy shop/gold"),
             "{why}"

@@ -184,7 +184,9 @@ fn shake_hands(site: &Site, host: &str, path: &str, headers: &str) -> String {
 }
 
 #[test]
-fn a_service_that_speaks_websocket_gets_the_handshake_of_firefox() {
+fn a_service_that_speaks_websocket_gets_the_handshake_of_firefox_and_no_offer_of_h2c() {
+    // Without `HTTP2-Settings`, Tyk answers in HTTP/1.1.
+    const H2C: &str = "Connection: Upgrade\r\nUpgrade: h2c";
     const FIREFOX: &str = "Connection: keep-alive, Upgrade\r\nUpgrade: websocket";
     let chat = start_chat();
     on_each_gateway("all", |site| {
@@ -204,9 +206,14 @@ fn a_service_that_speaks_websocket_gets_the_handshake_of_firefox() {
             - matches: [{path: {value: /host}}]
               filters: [{type: URLRewrite, urlRewrite: {hostname: other.test}}]
               backendRefs: [{name: ws, port: 80}]
+            - {matches: [{path: {type: RegularExpression, value: '/regex/.*'}}], backendRefs: [{name: ws, port: 80}]}
+            - matches: [{path: {value: /cors}}]
+              filters: [{type: CORS, cors: {allowOrigins: ['https://page.test']}}]
+              backendRefs: [{name: ws, port: 80}]
             ",
         )]);
-        for path in ["ws", "both?a=b", "prefix/x", "host"] {
+        for path in ["ws", "both?a=b", "prefix/x", "host", "regex/x", "cors"] {
+            assert_eq!(shake_hands(site, "h", path, H2C), "200", "{path}");
             assert_eq!(shake_hands(site, "h", path, FIREFOX), "101", "{path}");
             assert_eq!(
                 shake_hands(site, "h", path, "Connection: keep-alive"),

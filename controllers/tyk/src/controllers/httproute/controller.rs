@@ -40,6 +40,7 @@ pub const CONTRACT: StatusContract = StatusContract {
         "ResolvedRefs",
         "PartiallyInvalid",
         crate::access::demands::AUTHENTICATION,
+        crate::access::demands::LIMIT_FILTER,
         crate::model::LIMITED,
         RECONCILED,
     ],

@@ -14,11 +14,12 @@ use super::{
 };
 use crate::annotation::{RecordedIds, TykPlace};
 use crate::{
-    access::demands::AUTHENTICATION,
+    access::demands::{AUTHENTICATION, LIMIT_FILTER},
     client::{TykError, TykErrorClass},
     controllers::handshakes::CertificateFault,
     index::RefusedDocument,
     objects::Key,
+    phrases::PROTECTED_PATH,
     sync::{Done, Trouble, refuses_document},
     verdict::ParentVerdict,
 };
@@ -192,7 +193,7 @@ impl SyncResult {
     pub(super) fn record_deferral(&mut self, heir: &Key) {
         self.failures.push(ErrorClass::Transient);
         let message = format!(
-            "no API of this route is deleted yet: {} may take over a protected path, and waits for the repair of their \
+            "no API of this route is deleted yet: {} may take over a {PROTECTED_PATH}, and waits for the repair of their \
              Gateway; repair that, or delete the waiting route",
             heir.route_title()
         );
@@ -394,7 +395,7 @@ impl SyncResult {
             .conditions
             .iter()
             // These describe the new documents, which Tyk does not serve.
-            .filter(|c| !matches!(c.type_, "PartiallyInvalid" | AUTHENTICATION))
+            .filter(|c| !matches!(c.type_, "PartiallyInvalid" | AUTHENTICATION | LIMIT_FILTER))
             .map(|c| match c.type_ {
                 "Accepted" => Condition::new("Accepted", false, reason, message.clone()),
                 _ => c.clone(),

@@ -39,22 +39,20 @@ pub(super) async fn find_due(sync: &Fleets, standbys: &[Standby]) -> DueStandbys
     due
 }
 
-/// Lists a standby for each document with authentication or a login that Tyk has refused. Tyk goes on serving the one before.
+/// Lists a standby for each document with authentication, networks or a login that Tyk has refused. Tyk goes on serving the one before.
 pub(super) fn list_refused(verdict: &RouteVerdict, task: &TykTask, done: &Done) -> Vec<Standby> {
     let has_login = verdict.parents.iter().any(|parent| parent.has_login);
     let plans = verdict
         .apis
         .iter()
-        .filter(|plan| (has_login || plan.base.is_some()) && plan.connection.tyk() == task.connection.tyk());
+        .filter(|plan| plan.connection.tyk() == task.connection.tyk());
     let refused = plans.filter(|plan| {
         done.troubled
             .get(&identity(plan))
             .is_some_and(Trouble::is_refusal)
     });
     refused
-        .filter_map(|plan| {
-            Standby::of_refused(plan).or_else(|| Standby::of_refused_login(plan).filter(|_| has_login))
-        })
+        .filter_map(|plan| Standby::of_refused(plan, has_login))
         .collect()
 }
 

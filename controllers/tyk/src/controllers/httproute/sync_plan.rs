@@ -11,7 +11,7 @@ use std::{
 
 use crate::{
     access::{
-        filter::{FilterPolicy, list_policies},
+        filter_policies::{FilterPolicy, list_policies},
         policy::POLICY_ID,
     },
     annotation::{MAX_IDS, RecordedIds, TykPlace},
@@ -109,7 +109,7 @@ fn want_policy(policy: FilterPolicy<'_>) -> WantedApi {
     WantedApi {
         id: policy.document.id.clone(),
         gateway: policy.plan.gateway.clone(),
-        label: format!("the policy of AuthenticationFilter {}", policy.filter),
+        label: format!("the policy of {} {}", policy.kind, policy.filter),
         connection: Arc::clone(&policy.plan.connection),
         document: Ok(Arc::new(policy.document.into())),
         certificates: Vec::new(),

@@ -31,7 +31,15 @@ fn list_guarded<'a>(leaves: &'a [UnplannedLeaf], recorded: &RecordedIds) -> Vec<
         .collect();
     let guard = |leaf: &'a UnplannedLeaf| {
         let stands_in = missing.iter().any(|new| takes_requests(leaf, new));
-        let spared = leaf.spared.clone().or(stands_in.then_some(Spared::Protected));
+        let spared = if stands_in {
+            Some(
+                leaf.spared
+                    .clone()
+                    .map_or(Spared::Protected, Spared::or_protected),
+            )
+        } else {
+            leaf.spared.clone()
+        };
         Some((leaf, spared?))
     };
     leaves.iter().filter_map(guard).collect()

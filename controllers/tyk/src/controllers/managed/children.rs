@@ -51,7 +51,7 @@ impl Blueprint<'_> {
         let of_tyk = |kind, body| shared.build_child(kind, &names.tyk.name, body);
         let context = of_tyk(
             CONTEXTS,
-            json!({"spec": managed::build_context_spec(&names.tyk, settings.runs_scripts)}),
+            json!({"spec": self.plane.address_source.add_to(managed::build_context_spec(&names.tyk, settings.runs_scripts))}),
         );
         let control = build_inner_service(&names.tyk.name, "control", CONTROL_PORT);
         let secret = of_tyk(SECRETS, self.credentials.build_body());

@@ -28,6 +28,7 @@ pub(super) fn plane(settings: Value) -> ManagedPlane {
     let context = OperatorContext::decode(&context).unwrap();
     assert_eq!(context.managed_problems, []);
     ManagedPlane {
+        address_source: Default::default(),
         class: "tyk".to_owned(),
         settings: context.managed.unwrap(),
         ignored: None,
@@ -266,6 +267,20 @@ fn plan_pod(settings: Value, deployment: &str) -> Value {
 fn read_variable(pod: &Value, name: &str) -> Value {
     let mut env = pod["containers"][0]["env"].as_array().unwrap().iter();
     env.find(|one| one["name"] == name).cloned().unwrap_or_default()
+}
+
+#[test]
+fn trusted_proxies_reach_the_pods_and_the_generated_context() {
+    let mut plane = plane(json!({}));
+    plane.address_source = crate::objects::client_address::AddressSource::Proxies(2);
+    let children = plan(&plane);
+    let pod = &find(&children, "Deployment public-tyk").body["spec"]["template"]["spec"];
+    assert_eq!(
+        read_variable(pod, "TYK_GW_HTTPSERVEROPTIONS_XFFDEPTH")["value"],
+        "2"
+    );
+    let context = find(&children, "OperatorContext public-tyk").body;
+    assert_eq!(context["spec"]["clientAddress"]["trustedProxies"], 2);
 }
 
 #[test]

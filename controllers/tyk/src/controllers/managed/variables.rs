@@ -110,6 +110,8 @@ pub(super) fn list_variables(
     variables.extend(domains.map(|domains| json!({"name": SEARCH_VARIABLE, "value": domains})));
     let max_bytes = settings.max_request_bytes;
     variables.extend(max_bytes.map(|bytes| set("HTTPSERVEROPTIONS_MAXREQUESTBODYSIZE", bytes)));
+    let proxies = plane.address_source.count_proxies();
+    variables.extend(proxies.map(|count| set("HTTPSERVEROPTIONS_XFFDEPTH", count)));
     if settings.authorities.is_some() {
         variables
             .push(json!({"name": "SSL_CERT_DIR", "value": format!("{AUTHORITIES_PATH}:/etc/ssl/certs")}));

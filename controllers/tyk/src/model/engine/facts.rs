@@ -18,6 +18,7 @@ use crate::{
     },
     objects::{
         Key, OperatorContext,
+        client_address::AddressSource,
         context::DataPlane,
         data_planes::{GatewaySelection, PortMapping},
         gateway::AllowedNamespaces,
@@ -86,6 +87,7 @@ pub(in crate::model) struct ClassFacts {
     pub(in crate::model) ignores_entries: bool,
     /// That context asks that served generations stay accepted during a fault. It need not be valid.
     pub(in crate::model) keeps_accepted: bool,
+    pub(in crate::model) address_source: AddressSource,
     /// The class or its context, if that carries the demand for authentication.
     pub(in crate::model) stray_demand: Option<String>,
     /// Each Gateway gets its own Tyk with these settings. The class itself then has no connection.
@@ -122,6 +124,9 @@ pub(in crate::model) struct GatewayFacts {
     /// Segment tags.
     pub(in crate::model) tags: Arc<[String]>,
     pub(in crate::model) observation: ObservationLevel,
+    pub(in crate::model) address_source: AddressSource,
+    /// The Gateway's Service, if Tyk takes its nodes for the clients.
+    pub(in crate::model) hiding_service: Option<Key>,
     pub(in crate::model) abilities: Abilities,
     /// Tyk's main port serves none of the listeners: a listener without `tyk_port` has no port in Tyk.
     pub(in crate::model) has_own_ports: bool,

@@ -7,9 +7,9 @@ use crate::{
     model::common::maps::{regroup, set_entry},
     objects::{
         AuthenticationFilter, BackendTlsPolicy, ConfigMap, EndpointSlice, Event, GATEWAY_GROUP, Gateway,
-        GatewayClass, HttpRoute, Key, KeyKind, Kind, ListenerSet, Namespace, Object, OperatorContext,
-        ReferenceGrant, Secret, Service, TYK_GROUP, TykOasApiDefinition, class::ParametersRef,
-        definition::TargetRef,
+        GatewayClass, HttpRoute, Key, KeyKind, Kind, LimitFilter, ListenerSet, Namespace, Object,
+        OperatorContext, ReferenceGrant, Secret, Service, TYK_GROUP, TykOasApiDefinition,
+        class::ParametersRef, definition::TargetRef,
     },
 };
 
@@ -28,6 +28,7 @@ pub(in crate::model) struct Store {
     pub(in crate::model) definitions: BTreeMap<Key, TykOasApiDefinition>,
     pub(in crate::model) policies: BTreeMap<Key, BackendTlsPolicy>,
     pub(in crate::model) filters: BTreeMap<Key, AuthenticationFilter>,
+    pub(in crate::model) limit_filters: BTreeMap<Key, LimitFilter>,
     pub(in crate::model) services: BTreeMap<Key, Service>,
     slices: BTreeMap<Key, EndpointSlice>,
     pub(in crate::model) secrets: BTreeMap<Key, Secret>,
@@ -170,6 +171,7 @@ impl Store {
             }
             Kind::OperatorContext => drop(swap!(contexts, OperatorContext)?),
             Kind::AuthenticationFilter => drop(swap!(filters, AuthenticationFilter)?),
+            Kind::LimitFilter => drop(swap!(limit_filters, LimitFilter)?),
             Kind::Service => drop(swap!(services, Service)?),
             Kind::Secret => drop(swap!(secrets, Secret)?),
             Kind::ConfigMap => drop(swap!(config_maps, ConfigMap)?),
@@ -263,6 +265,7 @@ impl Store {
             Kind::OperatorContext => self.contexts.contains_key(key),
             Kind::TykOasApiDefinition => self.definitions.contains_key(key),
             Kind::AuthenticationFilter => self.filters.contains_key(key),
+            Kind::LimitFilter => self.limit_filters.contains_key(key),
             Kind::Service => self.services.contains_key(key),
             Kind::EndpointSlice => self.slices.contains_key(key),
             Kind::Secret => self.secrets.contains_key(key),

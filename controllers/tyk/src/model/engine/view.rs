@@ -13,8 +13,8 @@ use crate::{
     installation::extension::Extension,
     model::precedence::bypasses::Closure,
     objects::{
-        AuthenticationFilter, BackendTlsPolicy, ConfigMap, EndpointSlice, HttpRoute, Key, Kind, ListenerSet,
-        Namespace, OperatorContext, ReferenceGrant, Secret, Service, TykOasApiDefinition,
+        AuthenticationFilter, BackendTlsPolicy, ConfigMap, EndpointSlice, HttpRoute, Key, Kind, LimitFilter,
+        ListenerSet, Namespace, OperatorContext, ReferenceGrant, Secret, Service, TykOasApiDefinition,
     },
 };
 
@@ -62,6 +62,11 @@ impl<'a> View<'a> {
     pub(in crate::model) fn filter(&self, key: &Key) -> Option<&'a AuthenticationFilter> {
         self.record_read(CellKind::Object(Kind::AuthenticationFilter), key);
         self.store.filters.get(key)
+    }
+
+    pub(in crate::model) fn limit_filter(&self, key: &Key) -> Option<&'a LimitFilter> {
+        self.record_read(CellKind::Object(Kind::LimitFilter), key);
+        self.store.limit_filters.get(key)
     }
 
     pub(in crate::model) fn namespace(&self, name: &str) -> Option<&'a Namespace> {

@@ -20,6 +20,7 @@ use crate::{
         },
     },
     objects::{GatewayClass, Key, Kind, OperatorContext, Problem, TYK_GROUP, class::ParametersRef},
+    phrases::DOES_NOT_EXIST,
     verdict::ClassVerdict,
 };
 
@@ -44,7 +45,7 @@ pub(in crate::model) fn find_context<'a>(
 fn find_by_key<'a>(view: &View<'a>, field: &str, key: &Key) -> Result<&'a OperatorContext, String> {
     let context = view
         .context(key)
-        .ok_or_else(|| format!("{field}: OperatorContext {key} does not exist"))?;
+        .ok_or_else(|| format!("{field}: OperatorContext {key} {DOES_NOT_EXIST}"))?;
     check_problems(field, key, &context.problems)?;
     Ok(context)
 }
@@ -135,6 +136,9 @@ fn resolve_context(
         context: None,
         ignores_entries: false,
         keeps_accepted: find_unchecked(view, class).is_some_and(|context| context.keeps_accepted),
+        address_source: find_unchecked(view, class)
+            .map(|context| context.address_source)
+            .unwrap_or_default(),
         stray_demand: find_stray_demand(view, class),
         managed: None,
     }

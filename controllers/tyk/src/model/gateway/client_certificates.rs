@@ -25,6 +25,7 @@ use crate::{
         gateway::Listener,
         gateway_tls::{CertificateRef, ClientValidation},
     },
+    phrases::CLIENT_CERTIFICATES,
 };
 
 /// The condition of a Gateway that lets clients pass without a valid certificate.
@@ -142,7 +143,7 @@ fn check_port(entry: Option<&PlaneEntry>, listener: &Listener) -> Option<String>
         Some((entry, port)) => entry.exposed_ports.get(&port)?,
     };
     Some(format!(
-        "port {} cannot demand client certificates: {why}",
+        "port {} cannot demand {CLIENT_CERTIFICATES}: {why}",
         listener.port
     ))
 }
@@ -168,7 +169,7 @@ fn find_confusable<'a>(
         .filter_map(locate)
         .find(|theirs| share_tls_settings(own, *theirs))?;
     let message = format!(
-        "Tyk confuses the TLS settings of its ports {own} and {theirs}, and one of them demands client certificates; choose \
+        "Tyk confuses the TLS settings of its ports {own} and {theirs}, and one of them demands {CLIENT_CERTIFICATES}; choose \
          a port whose number does not end like the other"
     );
     Some(("PortUnavailable", message))

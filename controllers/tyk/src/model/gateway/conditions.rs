@@ -24,7 +24,7 @@ use crate::{
         },
         precedence::claims,
     },
-    objects::{Gateway, Kind, OperatorContext, Service},
+    objects::{Gateway, Key, Kind, OperatorContext, Service},
     verdict::{CertificateUse, GatewayVerdict, Mode, Notice, PortDemand, shared::SharedDemand},
 };
 
@@ -61,6 +61,7 @@ pub(in crate::model) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &Cla
     };
     let listeners = listener::judge_all(view, &ListenerOwner::of_gateway(gateway), &surroundings);
     let sets = listener_sets::judge_all(view, gateway, refused, &surroundings);
+    let hiding_service = find_hiding(service.as_deref().ok(), class);
     let addresses = find_addresses(view, gateway, service);
     let [accepted, mut programmed] = conditions(gateway, class, refused, &listeners, &sets, &addresses);
     managed::report_fault(plane_fault, &mut programmed);
@@ -97,6 +98,8 @@ pub(in crate::model) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &Cla
             keeps_accepted: class.keeps_accepted,
             tags: plane.and_then(|plane| plane.tags).unwrap_or_default().1.into(),
             observation: managed::find_observation(class, own),
+            address_source: class.address_source,
+            hiding_service,
             abilities: class.abilities,
             has_own_ports: own_plane.is_some() || entry.is_some_and(|entry| !entry.ports.is_empty()),
             bounds_uploads: managed::bounds_uploads(class, own),
@@ -112,6 +115,12 @@ pub(in crate::model) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &Cla
     };
     answer.verdict.ports = port_apis::take_ports(&mut answer.facts);
     answer
+}
+
+/// Behind a trusted proxy, the address of the connection does not matter.
+fn find_hiding(service: Option<&Service>, class: &ClassFacts) -> Option<Key> {
+    let hiding = service.filter(|one| one.hides_source && class.address_source.count_proxies().is_none());
+    hiding.map(|one| one.key.clone())
 }
 
 /// Names an object around the Gateway that has the demand for authentication, where it has no effect.

@@ -80,6 +80,7 @@ fn recall_class(view: &View<'_>, gateway: &Gateway, class: &ClassFacts) -> Optio
     }
     let (mut settings, mut facts) = (ManagedSettings::default(), class.clone());
     settings.runs_scripts = generated.gateway.javascript;
+    facts.address_source = generated.address_source;
     make_managed(view, &Arc::new(settings), &mut facts);
     Some(facts)
 }
@@ -237,6 +238,7 @@ pub(in crate::model) fn find_demand(
         ports: ports.collect(),
         serves_grpc: class.abilities.has_http2,
         has_h2c_backend: false,
+        address_source: class.address_source,
         cache: Default::default(),
         strict_ports: listeners
             .iter()

@@ -218,6 +218,7 @@ impl<'a> PlainPlanner<'a, '_> {
                 path: (*path).to_owned(),
                 tags: Arc::clone(&gateway.tags),
                 observation: gateway.observation,
+                address_source: gateway.address_source,
                 certificates: Vec::new(),
                 client_certificate: None,
                 targets: targets(route, group.backends, self.resolved),

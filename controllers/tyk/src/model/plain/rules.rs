@@ -16,6 +16,7 @@ use crate::{
         HttpRoute,
         route::{BackendRef, Filters, HeaderEdit, Match, Method, PathRewrite, Redirect, Rule},
     },
+    phrases::ENABLE_EXTENSION,
     translate,
     verdict::{OperationPlan, StaticRedirect, Target},
 };
@@ -204,7 +205,7 @@ fn close_path<'a>(all: &mut Rules<'a>, index: usize, matched: &'a Match) {
         all.dropped.extend(group.rules.iter().map(|other| {
             let why = format!(
                 "spec.rules[{other}].matches: path {path} answers 500, because a filter of spec.rules[{index}] might \
-                 protect a part of it; remove that filter, or enable the extension precedence"
+                 protect a part of it; remove that filter, or {ENABLE_EXTENSION} precedence"
             );
             DroppedRule::new(*other, why)
         }));

@@ -10,7 +10,7 @@ use std::{
 };
 
 use super::{
-    presences::{Access, HostedMatch, Presence, Presences, lies_in},
+    presences::{HostedMatch, Presence, Presences, Restriction, Safeguard, lies_in},
     sample_requests::{SampleRequest, find_request, read_path_test, takes_paths},
     sample_values::{Effort, TooHard, ValueTest},
 };
@@ -36,6 +36,7 @@ pub(in crate::model) struct Bypass {
     pub(in crate::model) rule: usize,
     pub(in crate::model) open_route: Key,
     pub(in crate::model) open_rule: usize,
+    pub(in crate::model) safeguard: Safeguard,
     pub(in crate::model) cause: BypassCause,
     pub(in crate::model) is_stranger: bool,
     /// Whether the open rule's listener speaks HTTPS, and its port.
@@ -237,27 +238,36 @@ impl<'a> BypassSearch<'a> {
                 near.map(|rule| HostedMatch { presence, rule })
             });
             let near: Vec<HostedMatch<'a>> = near.collect();
-            for open in near
-                .iter()
-                .filter(|one| one.rule.access == Access::Open || presence.is_stranger(**one))
-            {
-                self.compare(HostedMatch { presence, rule }, *open, &near);
+            for safeguard in rule.list_safeguards() {
+                let protected = HostedMatch { presence, rule };
+                for open in near.iter().copied() {
+                    if open.rule.lacks(safeguard, rule) || is_stranger(protected, open, safeguard) {
+                        self.compare(protected, open, safeguard, &near);
+                    }
+                }
             }
         }
     }
 
-    fn compare(&mut self, protected: HostedMatch<'a>, open: HostedMatch<'a>, near: &[HostedMatch<'a>]) {
+    fn compare(
+        &mut self,
+        protected: HostedMatch<'a>,
+        open: HostedMatch<'a>,
+        safeguard: Safeguard,
+        near: &[HostedMatch<'a>],
+    ) {
         let host = narrow_host(protected.presence.host.as_deref(), open.presence.host.as_deref());
-        let Some(cause) = find_cause(protected, open, host) else {
+        let Some(cause) = find_cause(protected, open, safeguard, host) else {
             return;
         };
-        let (theirs, closes) = (&open.presence.claimant.route, may_close(protected, open));
-        if !closes && self.is_reported(protected, theirs) {
+        let theirs = &open.presence.claimant.route;
+        let closes = safeguard == Safeguard::Credential && may_close(protected, open);
+        if !closes && self.is_reported(protected, safeguard, theirs) {
             return;
         }
         let earlier = near.iter().filter(|other| takes_first(**other, open, host));
         let mut earlier: Vec<&Match> = earlier.map(|other| &other.rule.matched).collect();
-        let is_stranger = protected.presence.is_stranger(open);
+        let is_stranger = is_stranger(protected, open, safeguard);
         if !closes && !is_stranger {
             let (index, known) = (self.index, self.closures.entry(theirs));
             let closures = known
@@ -284,6 +294,7 @@ impl<'a> BypassSearch<'a> {
             rule: protected.rule.position.0,
             open_route: theirs.clone(),
             open_rule: open.rule.position.0,
+            safeguard,
             cause,
             is_stranger,
             entrance: open.presence.entrance,
@@ -293,9 +304,13 @@ impl<'a> BypassSearch<'a> {
     }
 
     /// One request for each protected rule and open route is enough, and a message names only the first few.
-    fn is_reported(&self, protected: HostedMatch<'_>, open_route: &Key) -> bool {
+    fn is_reported(&self, protected: HostedMatch<'_>, safeguard: Safeguard, open_route: &Key) -> bool {
         const MOST_ROUTES: usize = 4;
-        let known = self.findings.bypasses.iter();
+        let known = self
+            .findings
+            .bypasses
+            .iter()
+            .filter(|one| one.safeguard == safeguard);
         let mut known = known
             .filter(|one| one.rule == protected.rule.position.0 && one.parents == protected.presence.parents);
         known.clone().count() >= MOST_ROUTES || known.any(|one| one.open_route == *open_route)
@@ -321,6 +336,12 @@ fn takes_first(other: HostedMatch<'_>, open: HostedMatch<'_>, host: Option<&str>
         && other.precedes(open)
 }
 
+/// A rate alone makes no host private.
+fn is_stranger(protected: HostedMatch<'_>, open: HostedMatch<'_>, safeguard: Safeguard) -> bool {
+    (safeguard == Safeguard::Credential || protected.rule.restriction == Some(Restriction::Networks))
+        && protected.presence.is_stranger(open)
+}
+
 /// A demand reaches no further than its namespace.
 fn may_close(protected: HostedMatch<'_>, open: HostedMatch<'_>) -> bool {
     let [own, theirs] = [protected, open].map(|one| &one.presence.claimant.route.namespace);
@@ -336,9 +357,14 @@ fn narrow_host<'a>(one: Option<&'a str>, other: Option<&'a str>) -> Option<&'a s
 }
 
 /// Says why an open match could get requests of a protected one for `host`; `None` if it cannot, or if that is meant.
-fn find_cause(protected: HostedMatch<'_>, open: HostedMatch<'_>, host: Option<&str>) -> Option<BypassCause> {
+fn find_cause(
+    protected: HostedMatch<'_>,
+    open: HostedMatch<'_>,
+    safeguard: Safeguard,
+    host: Option<&str>,
+) -> Option<BypassCause> {
     let (own, theirs) = (protected.presence, open.presence);
-    let is_stranger = own.is_stranger(open);
+    let is_stranger = is_stranger(protected, open, safeguard);
     if !theirs.has_host(host)
         || (!is_stranger
             && own.host == theirs.host
@@ -356,8 +382,9 @@ fn find_cause(protected: HostedMatch<'_>, open: HostedMatch<'_>, host: Option<&s
                 .iter()
                 .any(|one| protected.rule.services.contains(one));
         // A client with a certificate is not anonymous.
-        let is_public = theirs.port.is_none_or(|port| !port.verifies_clients);
-        let is_way_around = open.rule.access == Access::Open && shares_service && is_public;
+        let is_public =
+            safeguard == Safeguard::Limits || theirs.port.is_none_or(|port| !port.verifies_clients);
+        let is_way_around = open.rule.lacks(safeguard, protected.rule) && shares_service && is_public;
         // A client that mistakes the scheme sends its credential there. A redirect to HTTPS has no Service.
         let takes_host =
             is_stranger && own.host.is_some() && own.host == theirs.host && !open.rule.services.is_empty();

@@ -10,7 +10,12 @@ use std::{
     sync::Arc,
 };
 
-use super::{claims::Claimant, place::Place, presences::Access, server_names::ServerNames};
+use super::{
+    claims::Claimant,
+    place::Place,
+    presences::{Access, Restriction},
+    server_names::ServerNames,
+};
 use crate::{
     model::common::maps::set_entry,
     objects::{
@@ -78,6 +83,7 @@ pub(in crate::model) struct Contribution {
     /// It closes some requests of the match at `position`, and comes right before that. The number tells such closures apart.
     pub(in crate::model) closure: Option<u8>,
     pub(in crate::model) access: Access,
+    pub(in crate::model) restriction: Option<Restriction>,
     pub(in crate::model) pattern: Option<Box<PathPattern>>,
 }
 
@@ -86,8 +92,13 @@ impl Contribution {
         self.branches.iter().flat_map(|branch| &branch.checks)
     }
 
-    fn protects_any_method(&self) -> bool {
-        self.access == Access::Protected && self.branches.iter().any(|branch| branch.method.is_none())
+    /// Whether a method outside OpenAPI would escape this match's protection by going to `last`, in the same namespace.
+    fn is_evaded_by(&self, last: &Self) -> bool {
+        let is_weaker = (self.access == Access::Protected && last.access == Access::Open)
+            || (last.restriction.is_some() && last.restriction < self.restriction);
+        is_weaker
+            && self.claimant.route.namespace == last.claimant.route.namespace
+            && self.branches.iter().any(|branch| branch.method.is_none())
     }
 
     /// Returns the regular expression of a match that has a selector for that expression alone, above the place's other APIs.
@@ -354,7 +365,7 @@ impl Decisions {
             ..FALL_THROUGH_LIMIT
         };
         let (mut list, mut load) = (DecisionList::default(), Load::default());
-        let mut protected_namespaces = BTreeSet::new();
+        let mut passed = Vec::new();
         for on_host in std::iter::once(place.clone()).chain(place.list_wider_hosts()) {
             // Longer paths of the selector's own host outrank the selector. Those of a wider host do not.
             let inside = (on_host.host != place.host).then(|| on_host.find_enclosed(&self.places));
@@ -382,12 +393,10 @@ impl Decisions {
                         return list;
                     }
                     let is_final = branches.last().is_none_or(Branch::is_unconditional);
-                    let namespace = &contribution.claimant.route.namespace;
-                    protected_namespaces.extend(contribution.protects_any_method().then_some(namespace));
+                    passed.push(contribution);
                     list.branches.extend(branches);
                     if is_final {
-                        list.refuses_other_methods =
-                            contribution.access == Access::Open && protected_namespaces.contains(namespace);
+                        list.refuses_other_methods = passed.iter().any(|one| one.is_evaded_by(contribution));
                         return list;
                     }
                 }

@@ -20,6 +20,21 @@ pub(in crate::model) enum Access {
     Harmless,
 }
 
+/// The strictest part of a rule's LimitFilter. A later variant is stricter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::model) enum Restriction {
+    None,
+    Rate,
+    Networks,
+}
+
+/// A kind of protection that another rule can bypass.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::model) enum Safeguard {
+    Credential,
+    Limits,
+}
+
 /// One match of a rule that has APIs.
 #[derive(Debug, PartialEq, Eq)]
 pub(in crate::model) struct RuleMatch {
@@ -27,6 +42,8 @@ pub(in crate::model) struct RuleMatch {
     pub(in crate::model) position: (usize, usize),
     pub(in crate::model) matched: Match,
     pub(in crate::model) access: Access,
+    /// `None` if the match reaches no backend.
+    pub(in crate::model) restriction: Option<Restriction>,
     /// A login protects the rule, and any Service may be behind it.
     pub(in crate::model) has_login: bool,
     /// The match may take protected requests of another namespace only with its consent. An ACME challenge needs none.
@@ -36,6 +53,20 @@ pub(in crate::model) struct RuleMatch {
 }
 
 impl RuleMatch {
+    pub(super) fn list_safeguards(&self) -> impl Iterator<Item = Safeguard> {
+        let credential = (self.access == Access::Protected).then_some(Safeguard::Credential);
+        let limits = (self.restriction > Some(Restriction::None)).then_some(Safeguard::Limits);
+        credential.into_iter().chain(limits)
+    }
+
+    /// Whether this match admits clients that a safeguard of another one would refuse.
+    pub(super) fn lacks(&self, safeguard: Safeguard, of: &Self) -> bool {
+        match safeguard {
+            Safeguard::Credential => self.access == Access::Open,
+            Safeguard::Limits => self.restriction.is_some() && self.restriction < of.restriction,
+        }
+    }
+
     /// Whether the path of one match lies in that of the other, as it must if they share a request.
     pub(super) fn is_near(&self, other: &Self) -> bool {
         lies_in(&self.matched.path, &other.matched.path) || lies_in(&other.matched.path, &self.matched.path)
@@ -74,7 +105,9 @@ pub(in crate::model) struct Presence {
 
 impl Presence {
     pub(in crate::model) fn list_protected(&self) -> impl Iterator<Item = &RuleMatch> {
-        self.matches.iter().filter(|one| one.access == Access::Protected)
+        self.matches
+            .iter()
+            .filter(|one| one.list_safeguards().next().is_some())
     }
 
     /// Whether the matches are meant for a host, or for every other host under a wildcard.

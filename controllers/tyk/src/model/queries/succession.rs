@@ -87,7 +87,10 @@ fn list_unplanned(verdict: &RouteVerdict) -> impl Iterator<Item = &UnplannedLeaf
 
 fn has_protection(verdict: &RouteVerdict) -> bool {
     verdict.unplanned.is_some()
-        || verdict.apis.iter().any(|plan| plan.base.is_some())
+        || verdict
+            .apis
+            .iter()
+            .any(|plan| plan.base.is_some() || plan.find_limits().is_some())
         || verdict.parents.iter().any(|parent| parent.has_login)
 }
 

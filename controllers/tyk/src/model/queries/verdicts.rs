@@ -14,7 +14,7 @@ use crate::{
         },
         stages::recompute::Model,
     },
-    objects::{AuthenticationFilter, GatewayClass, Key, Kind, class::ParametersRef},
+    objects::{AuthenticationFilter, GatewayClass, Key, Kind, LimitFilter, class::ParametersRef},
     verdict::{
         ClassVerdict, Connection, DefinitionVerdict, GatewayVerdict, ListenerSetVerdict, PolicyVerdict,
         RouteVerdict,
@@ -138,6 +138,14 @@ impl Model {
         self.store.filters.keys()
     }
 
+    pub(crate) fn limit_filter(&self, key: &Key) -> Option<&LimitFilter> {
+        self.store.limit_filters.get(key)
+    }
+
+    pub(crate) fn list_limit_filters(&self) -> impl Iterator<Item = &Key> {
+        self.store.limit_filters.keys()
+    }
+
     /// Returns the verdict for a BackendTLSPolicy; `None` unless a route of our Gateways uses its Service.
     pub fn policy(&self, key: &Key) -> Option<&PolicyVerdict> {
         self.answers.policies.get(key)
@@ -257,6 +265,7 @@ impl Model {
             Kind::BackendTlsPolicy => &self.store.policies.get(key)?.meta,
             Kind::TykOasApiDefinition => &self.store.definitions.get(key)?.meta,
             Kind::AuthenticationFilter => &self.store.filters.get(key)?.meta,
+            Kind::LimitFilter => &self.store.limit_filters.get(key)?.meta,
             _ => return None,
         };
         Some((&meta.uid, meta.generation))

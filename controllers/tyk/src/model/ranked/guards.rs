@@ -60,6 +60,7 @@ fn build_contribution(site: &Arc<str>, host: &str, claimant: &Arc<Claimant>) -> 
         is_server_name: false,
         closure: None,
         access: Access::Harmless,
+        restriction: None,
         pattern: None,
     }
 }

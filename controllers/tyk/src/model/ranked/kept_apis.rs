@@ -9,7 +9,7 @@ use super::{
     actions::{label_slice, list_slices},
     mirrors,
     plans::derive_plan,
-    rule_match::{ANSWER, Choice, FORWARDER, PREFLIGHT, append},
+    rule_match::{ANSWER, Choice, FORWARDER, GATE, LIMITER, PREFLIGHT, SIDE_GATE, append},
     sessions::NEW_SESSIONS,
 };
 use crate::{
@@ -31,6 +31,8 @@ pub(in crate::model) struct Kept<'a> {
     /// The label and the checks of each leaf for actual requests, without regard to origins.
     slices: Vec<(String, Vec<RequestCheck>)>,
     has_preflight: bool,
+    /// The last word in the key of the API that requests enter: that of a gate, or none.
+    entry: &'static str,
     /// The origins that have leaves of their own.
     origins: Option<RequestCheck>,
 }
@@ -49,6 +51,7 @@ impl<'a> Kept<'a> {
                 false => vec![Default::default()],
             },
             has_preflight: cors.is_some() && has(PREFLIGHT),
+            entry: if has(GATE) { GATE } else { "" },
             origins: cors
                 .filter(|_| has(FOR_ORIGIN))
                 .map(|cors| RequestCheck::Origin(cors.origins.clone())),
@@ -111,6 +114,9 @@ impl<'a> Kept<'a> {
         );
         for (label, _) in self.list_leaves() {
             let key = append(&self.key, &label);
+            if self.entry == GATE {
+                keys.extend([GATE, SIDE_GATE, LIMITER].map(|word| append(&key, word)));
+            }
             keys.extend([append(&key, FORWARDER), append(&key, ANSWER), key]);
         }
         keys.extend(self.list_hop_keys());
@@ -140,6 +146,7 @@ impl<'a> Kept<'a> {
     pub(in crate::model) fn list_judged_hops(&self, spared: &Spared) -> Vec<String> {
         match spared {
             Spared::LeadingTo { .. } => self.list_hop_keys(),
+            Spared::Listed(_, Some(rest)) => self.list_judged_hops(rest),
             _ => Vec::new(),
         }
     }
@@ -158,11 +165,13 @@ impl<'a> Kept<'a> {
         }
         branches.extend(match self.has_preflight {
             true => Some(choice.build_preflight(&[], identify(PREFLIGHT))),
-            false => choice.find_own_preflight(needs, identify("")),
+            false => choice.find_own_preflight(needs, identify(self.entry)),
         });
         let scopes = needs.scopes_at(&choice.matched.path);
         let leaves = self.list_leaves().into_iter();
-        branches.extend(leaves.map(|(label, checks)| choice.build_branch(&checks, identify(&label), scopes)));
+        branches.extend(leaves.map(|(label, checks)| {
+            choice.build_branch(&checks, identify(append(&label, self.entry).trim_start()), scopes)
+        }));
         branches
     }
 
@@ -173,7 +182,7 @@ impl<'a> Kept<'a> {
         identify: impl Fn(&str) -> String,
     ) -> Forwarder {
         Forwarder {
-            leaf: identify(&self.key),
+            leaf: identify(&append(&self.key, self.entry)),
             preflight: self.has_preflight.then(|| Preflights {
                 id: identify(&append(&self.key, PREFLIGHT)),
                 methods: Vec::new(),

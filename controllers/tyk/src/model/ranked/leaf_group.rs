@@ -67,6 +67,12 @@ impl<'a> LeafGroup<'a> {
         matches!(&self.members[..], [only] if !only.choice.has_conditions() && only.choice.actions.len() == 1)
     }
 
+    /// Whether only a selector can lead to the leaf. A gate diverts either preflights or offers of h2c.
+    pub(in crate::model) fn needs_selector(&self, diverts_h2c: bool) -> bool {
+        !self.is_unconditional()
+            || (diverts_h2c && self.members.iter().any(|one| one.choice.find_cors().is_some()))
+    }
+
     /// Returns the member whose targets are the leaf's own. They get the methods outside OpenAPI.
     pub(in crate::model) fn find_main(&self) -> Option<&GroupMember<'a>> {
         let mut members = self.members.iter().rev();

@@ -35,6 +35,7 @@ impl<'a> LeafGroup<'a> {
         };
         self.members.iter().all(|one| one.action.leaf.location.is_none())
             && are_equal(self.members.iter().map(of_all))
+            && are_equal(self.members.iter().map(|one| one.choice.limits))
             && are_equal(self.members.iter().filter(|one| one.is_proxied()).map(of_proxied))
     }
 

@@ -5,14 +5,18 @@ use std::sync::Arc;
 
 use super::{
     actions::Hop,
+    gates::{decide_gating, plan_gates},
     hops::HopPlanner,
     leaf_group::{GroupMember, LeafGroup},
     plans::derive_plan,
-    rule_match::{ANSWER, FORWARDER, PREFLIGHT, append},
+    rule_match::{ANSWER, Choice, FORWARDER, PREFLIGHT, SIDE_GATE, append},
 };
 use crate::{
     model::route::weights,
-    objects::{route::Method, text::trim_path},
+    objects::{
+        route::{Cors, Method},
+        text::trim_path,
+    },
     translate::{identity, identity_of, needs::DefinitionNeeds},
     verdict::{
         ApiPlan, Target,
@@ -56,10 +60,7 @@ impl LeafPlanner<'_> {
         if let Some(cors) = choice.find_cors().filter(|_| main.action.label.is_empty()) {
             // The way back would hide a request from the check of scopes, and a carrier would divert it again.
             let can_return = !has_carrier && self.needs.scopes == Scopes::None;
-            let back =
-                can_return.then(|| identity_of(&frame.route, &frame.gateway, frame.host.as_deref(), &key));
-            let role = Role::Preflight(Arc::clone(cors), back);
-            let answer = derive_plan(frame, &append(&key, PREFLIGHT), Entrance::Internal, role);
+            let answer = plan_preflight(cors, &key, frame, can_return.then_some(&leaf));
             let methods = plan.operations.keys().copied().filter(|_| leaf.cors.is_some());
             leaf.preflight = Some(Preflights {
                 id: identity(&answer),
@@ -67,16 +68,11 @@ impl LeafPlanner<'_> {
             });
             plans.push(answer);
         }
-        let own = Entrance::Public(PublicEntrance {
-            path: choice.kind(),
-            port: choice.port,
-            is_any_case: self.is_any_case,
-        });
-        let own = if group.is_unconditional() {
-            own
-        } else {
-            Entrance::Internal
-        };
+        let mut own = self.choose_entrance(group, choice, &leaf);
+        if let Some(gating) = &leaf.gating {
+            let entrance = std::mem::replace(&mut own, Entrance::Internal);
+            plans.extend(plan_gates(gating, &key, frame, entrance, leaf.preflight.clone()));
+        }
         let preflight = if has_carrier { leaf.preflight.take() } else { None };
         plan.ranked = Some(Box::new(RankedApi {
             key: if has_carrier {
@@ -110,6 +106,17 @@ impl LeafPlanner<'_> {
         std::iter::once(plan).chain(others).collect()
     }
 
+    fn choose_entrance(&self, group: &LeafGroup<'_>, choice: &Choice<'_>, leaf: &Leaf) -> Entrance {
+        if group.needs_selector(leaf.gating.as_ref().is_some_and(|one| one.diverts_h2c)) {
+            return Entrance::Internal;
+        }
+        Entrance::Public(PublicEntrance {
+            path: choice.kind(),
+            port: choice.port,
+            is_any_case: self.is_any_case,
+        })
+    }
+
     fn plan_leaf(&self, group: &LeafGroup<'_>, main: &GroupMember<'_>, frame: &ApiPlan) -> (ApiPlan, Leaf) {
         let (mut plan, mut leaf) = (frame.clone(), main.action.leaf.clone());
         let operation = |method: Method| {
@@ -141,6 +148,7 @@ impl LeafPlanner<'_> {
             true => main.choice.matched.path.clone(),
             false => trim_path(&main.choice.matched.path),
         };
+        leaf.gating = decide_gating(group, frame, self.needs);
         leaf.ways = self.list_ways(group, main, &plan);
         (plan, leaf)
     }
@@ -189,6 +197,16 @@ impl LeafPlanner<'_> {
         let planner = self.hop_port.map(|port| HopPlanner { member, frame, port });
         planner.map(HopPlanner::plan_hops).unwrap_or_default()
     }
+}
+
+/// Plans the API for the preflights of the leaf with this key. Other requests return to that leaf if it is given.
+fn plan_preflight(cors: &Arc<Cors>, key: &str, frame: &ApiPlan, leaf: Option<&Leaf>) -> ApiPlan {
+    let back = leaf.map(|leaf| {
+        let entry = append(key, if leaf.gating.is_some() { SIDE_GATE } else { "" });
+        identity_of(&frame.route, &frame.gateway, frame.host.as_deref(), &entry)
+    });
+    let role = Role::Preflight(Arc::clone(cors), back);
+    derive_plan(frame, &append(key, PREFLIGHT), Entrance::Internal, role)
 }
 
 /// Plans a leaf that nothing leads to, for a backend without weight. A key for all ids of the route then survives a new weight.

@@ -42,6 +42,7 @@ use crate::{
             backend::Resolved,
             closed_rules::{self, Closing, DroppedRule},
             draft::{DraftGateway, Offer, build_claimant, certificates, read_record},
+            limits::RouteLimits,
             parent::Parents,
             protection::Protection,
             size::RouteSize,
@@ -187,6 +188,7 @@ impl<'a> Matching<'a> {
                     rule,
                     matched,
                     actions: &actions,
+                    limits: None,
                     port,
                 };
                 if !Load::default().try_add(&list_nameless_branches(&choice), PLACE_LIMIT) {
@@ -228,6 +230,7 @@ impl<'a> Matching<'a> {
     }
 
     fn list_all_choices(&self, port: Option<TykPort>) -> Vec<Choice<'_>> {
+        let (view, route, gateway) = (self.view, self.route, self.gateway);
         let mut choices = Vec::new();
         for (index, by_port) in &self.actions {
             let Some((rule, actions)) = self.route.rules.get(*index).zip(by_port.get(&port)) else {
@@ -240,6 +243,7 @@ impl<'a> Matching<'a> {
                     rule,
                     matched,
                     actions,
+                    limits: RouteLimits { view, route, gateway }.find(rule),
                     port,
                 });
             }
@@ -267,6 +271,12 @@ impl<'a> Matching<'a> {
                 for action in choice.actions {
                     let copies = hosts * (1 + usize::from(choice.rule.filters.redirect.is_some()));
                     size.add_apis(copies, estimate(&action.operation, &action.targets));
+                    if let Some(limits) = choice.limits {
+                        size.add_apis(
+                            2 * hosts,
+                            limits.allow.iter().chain(&limits.deny).map(String::len).sum(),
+                        );
+                    }
                     size.add_document(copies, document, choice.mount());
                     for hop in &action.hops {
                         size.add_bytes(estimate(&hop.operation, &hop.targets) * hosts);
@@ -494,6 +504,10 @@ impl<'a> Matching<'a> {
         planner: LeafPlanner<'_>,
     ) {
         let shared = planner.plan_apis(group, &host.frame);
+        let diverts_h2c = shared
+            .iter()
+            .filter_map(ApiPlan::find_gating)
+            .any(|one| one.diverts_h2c);
         for (index, member) in group.members.iter().enumerate() {
             let (choice, hops) = (&member.choice, planner.plan_hops(member, &host.frame));
             let claim = host.claim(choice);
@@ -508,9 +522,9 @@ impl<'a> Matching<'a> {
                 .extend(plans.map(|plan| (plan, claim.clone(), Arc::clone(&host.parents))));
             if member.action.label.is_empty() {
                 let identify = |key: &str| self.identify(host.frame.host.as_deref(), key).into();
-                let branches = choice.list_branches(&group.key, planner.needs, identify);
+                let branches = choice.list_branches(&group.key, planner.needs, diverts_h2c, identify);
                 let is_conditional = choice.has_conditions() || choice.actions.len() > 1;
-                let front = (!group.is_unconditional()).then_some(Front::Selector);
+                let front = group.needs_selector(diverts_h2c).then_some(Front::Selector);
                 self.offer(draft, host, (choice, claim), (branches, is_conditional), front);
             }
         }
@@ -563,5 +577,5 @@ enum Front {
 
 /// Lists the branches of a match, to measure them.
 fn list_nameless_branches(choice: &Choice<'_>) -> Vec<Branch> {
-    choice.list_branches("", &DefinitionNeeds::default(), |_| Arc::default())
+    choice.list_branches("", &DefinitionNeeds::default(), false, |_| Arc::default())
 }

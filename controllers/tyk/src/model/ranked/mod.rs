@@ -22,12 +22,14 @@
 //! The order of matches on one path is `Match::specificity`, which `precedence::decision_lists` sorts by. The
 //! order of hosts and paths is the length of the listen path, which `translate::entrance` computes.
 //!
+//! `gates` plans the APIs that act before a leaf does.
 //! `hops` plans the APIs behind a leaf, with `mirrors` and `sessions`, and `guards` those that take no request. `shared_apis` plans
 //! the scripts of a Gateway. `kept_apis` finds the APIs that stay while a route cannot be written, and `closures` the requests
 //! that an open rule must leave to a protected one.
 
 pub(super) mod actions;
 mod closures;
+mod gates;
 pub(super) mod guards;
 mod hidden_matches;
 mod hops;

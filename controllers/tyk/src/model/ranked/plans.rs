@@ -25,6 +25,7 @@ pub(in crate::model) fn build_frame(
         path: "/".to_owned(),
         tags: Arc::clone(&gateway.tags),
         observation: gateway.observation,
+        address_source: gateway.address_source,
         certificates: Vec::new(),
         client_certificate: gateway.client_certificate.clone(),
         targets: Vec::new(),

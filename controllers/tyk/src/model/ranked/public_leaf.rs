@@ -5,23 +5,56 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use super::leaves::publish;
+use super::{
+    leaves::publish,
+    rule_match::{GATE, SIDE_GATE, append},
+};
 use crate::{
     objects::route::Method,
-    translate::{identity, needs::DefinitionNeeds},
+    translate::{identity, identity_of, needs::DefinitionNeeds},
     verdict::{
         ApiPlan, Target,
         ranked::{Branch, Leaf, RequestCheck, Role, Way},
     },
 };
 
-/// Returns the positions of the leaves among a route's APIs, by id.
+/// Returns the positions of the leaves among a route's APIs, by their ids and by those of their gates.
 pub(in crate::model) fn index_leaves(apis: &[ApiPlan]) -> BTreeMap<String, usize> {
-    let leaves = apis
+    let mut positions = BTreeMap::new();
+    for (index, plan) in apis
         .iter()
         .enumerate()
-        .filter(|(_, plan)| find_leaf(plan).is_some());
-    leaves.map(|(index, plan)| (identity(plan), index)).collect()
+        .filter(|(_, plan)| find_leaf(plan).is_some())
+    {
+        let gates = [GATE, SIDE_GATE]
+            .into_iter()
+            .filter_map(|word| identify_gate(plan, word));
+        positions.extend(gates.chain([identity(plan)]).map(|id| (id, index)));
+    }
+    positions
+}
+
+fn identify_gate(leaf: &ApiPlan, word: &str) -> Option<String> {
+    leaf.find_gating()?;
+    let key = append(&leaf.ranked.as_ref()?.key, word);
+    Some(identity_of(
+        &leaf.route,
+        &leaf.gateway,
+        leaf.host.as_deref(),
+        &key,
+    ))
+}
+
+/// Gives the gate of a leaf the place of the selector `front`.
+fn publish_gate(apis: &mut [ApiPlan], leaf: &ApiPlan, front: &ApiPlan) -> Option<()> {
+    let key = append(&leaf.ranked.as_ref()?.key, GATE);
+    let gate = apis.iter_mut().find(|plan| {
+        (&plan.gateway, &plan.host) == (&leaf.gateway, &leaf.host)
+            && plan.ranked.as_ref().is_some_and(|one| *one.key == key)
+    })?;
+    gate.ranked.as_mut()?.entrance = front.ranked.as_ref()?.entrance.clone();
+    gate.certificates.clone_from(&front.certificates);
+    Some(())
 }
 
 fn find_leaf(plan: &ApiPlan) -> Option<&Leaf> {
@@ -38,16 +71,20 @@ pub(in crate::model) fn try_publish(
     let (Some((index, mut plan)), Some(ranked)) = (plan_direct(apis, leaves, branches), &front.ranked) else {
         return false;
     };
-    let needs = plan
-        .base
-        .as_ref()
-        .map(|base| DefinitionNeeds::of(&base.document.value()));
-    apis.extend(publish(
-        &mut plan,
-        front,
-        ranked.entrance.clone(),
-        &needs.unwrap_or_default(),
-    ));
+    if plan.find_gating().is_none() {
+        let needs = plan
+            .base
+            .as_ref()
+            .map(|base| DefinitionNeeds::of(&base.document.value()));
+        apis.extend(publish(
+            &mut plan,
+            front,
+            ranked.entrance.clone(),
+            &needs.unwrap_or_default(),
+        ));
+    } else if publish_gate(apis, &plan, front).is_none() {
+        return false;
+    }
     apis.get_mut(index).map(|old| *old = plan).is_some()
 }
 
@@ -67,7 +104,13 @@ fn plan_direct(
             .iter()
             .any(|check| matches!(check, RequestCheck::Preflight(_)))
     };
-    let (preflights, actual): (Vec<&Branch>, Vec<&Branch>) = branches.iter().partition(is_preflight);
+    // A public gate diverts offers of h2c itself, unless it diverts preflights.
+    let undiverted = branches.iter().filter(|branch| {
+        let plan = find(branch).map(|(_, plan)| plan);
+        let plan = plan.filter(|plan| find_leaf(plan).is_some_and(|leaf| leaf.preflight.is_none()));
+        plan.and_then(|plan| identify_gate(plan, SIDE_GATE)).as_deref() != Some(&*branch.target)
+    });
+    let (preflights, actual): (Vec<&Branch>, Vec<&Branch>) = undiverted.partition(is_preflight);
     let first = *actual.first()?;
     let (index, plan) = find(first)?;
     let (mut plan, mut leaf) = (plan.clone(), find_leaf(plan)?.clone());

@@ -7,8 +7,9 @@ use super::actions::Action;
 use crate::{
     objects::{
         digest::hash_fields,
+        limit_filter::RuleLimits,
         pattern::PathPattern,
-        route::{Cors, Match, Method, PathRewrite, Refinement, Rule},
+        route::{Cors, Match, Method, PathRewrite, Refinement, Rule, ValueMatch},
     },
     openapi::Mount,
     translate::needs::DefinitionNeeds,
@@ -22,6 +23,9 @@ pub(in crate::model) const DIGEST_BYTES: usize = 12;
 pub(in crate::model) const FORWARDER: &str = "forwarder";
 pub(in crate::model) const ANSWER: &str = "answer";
 pub(in crate::model) const PREFLIGHT: &str = "preflight";
+pub(in crate::model) const GATE: &str = "gate";
+pub(in crate::model) const SIDE_GATE: &str = "side-gate";
+pub(in crate::model) const LIMITER: &str = "limiter";
 
 /// A match with the actions of its rule, on one port of Tyk.
 #[derive(Clone, Copy)]
@@ -31,6 +35,7 @@ pub(in crate::model) struct Choice<'a> {
     pub(in crate::model) rule: &'a Rule,
     pub(in crate::model) matched: &'a Match,
     pub(in crate::model) actions: &'a [Action],
+    pub(in crate::model) limits: Option<&'a Arc<RuleLimits>>,
     pub(in crate::model) port: Option<TykPort>,
 }
 
@@ -196,21 +201,39 @@ impl Choice<'_> {
         &self,
         key: &str,
         needs: &DefinitionNeeds,
+        diverts_h2c: bool,
         identify: impl Fn(&str) -> Arc<str>,
     ) -> Vec<Branch> {
+        // A selector removes forged headers itself, so only limits need the gate.
+        let entry = if self.limits.is_some() { GATE } else { "" };
         let preflight = match self.find_cors() {
             Some(_) => Some(self.build_preflight(&[], identify(&append(key, PREFLIGHT)))),
-            None if needs.has_cors => self.find_own_preflight(needs, identify(key)),
+            None if needs.has_cors => self.find_own_preflight(needs, identify(&append(key, entry))),
             None => None,
         };
         let scopes = needs.scopes_at(&self.matched.path);
-        let branch = |action: &Action| {
-            self.build_branch(&action.checks, identify(&append(key, &action.label)), scopes)
+        let mut branches = Vec::from_iter(preflight);
+        for action in self.actions {
+            let key = append(key, &action.label);
+            if let Some(offer) = diverts_h2c.then(|| self.check_h2c()).flatten() {
+                let checks = [&action.checks[..], &[offer]].concat();
+                branches.push(self.build_branch(&checks, identify(&append(&key, SIDE_GATE)), scopes));
+            }
+            branches.push(self.build_branch(&action.checks, identify(&append(&key, entry)), scopes));
+        }
+        branches
+    }
+
+    /// Returns the check for an offer of h2c, unless the match has Tyk's one test of that header.
+    fn check_h2c(&self) -> Option<RequestCheck> {
+        let offer = ValueMatch {
+            name: "Upgrade".to_owned(),
+            value: "h2c".to_owned(),
+            is_regex: false,
         };
-        preflight
-            .into_iter()
-            .chain(self.actions.iter().map(branch))
-            .collect()
+        let mut own = self.matched.refinement.iter().flat_map(|one| &one.headers);
+        own.all(|one| one.name != offer.name)
+            .then_some(RequestCheck::Header(offer))
     }
 }
 

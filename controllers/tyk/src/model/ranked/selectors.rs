@@ -9,7 +9,7 @@ use reconcile_kit::Condition;
 
 use super::{hidden_matches::describe_hiding, plans::derive_plan, public_leaf};
 use crate::{
-    access::demands::{AUTHENTICATION, OutrankedRules},
+    access::demands::{AUTHENTICATION, LIMIT_FILTER, OutrankedRules},
     model::{
         common::messages,
         precedence::decision_lists::{DecisionList, Decisions, FALL_THROUGH_LIMIT, PLACE_LIMIT},
@@ -185,8 +185,10 @@ fn report_hidden(verdict: &mut RouteVerdict, offers: &[Offer], decisions: &Decis
 }
 
 fn correct_demands(parent: &mut ParentVerdict, rules: &OutrankedRules) {
-    let mut conditions = parent.conditions.iter_mut();
-    if let Some(demands) = conditions.find(|one| one.type_ == AUTHENTICATION && !rules.losing.is_empty()) {
+    let conditions = parent.conditions.iter_mut();
+    for demands in conditions
+        .filter(|one| matches!(one.type_, AUTHENTICATION | LIMIT_FILTER) && !rules.losing.is_empty())
+    {
         *demands = rules.correct(demands);
     }
 }

@@ -20,7 +20,7 @@ use crate::{
 
 /// Warns of a definition's IP lists, in the status of the definition and of its routes.
 pub(in crate::model) const CHOSEN_ADDRESS: &str = "a client can pass the definition's ipAccessControl, because Tyk takes its address from \
-    X-Real-IP or X-Forwarded-For (let a proxy in front overwrite X-Real-IP, or restrict the sources at the load balancer)";
+    X-Real-IP or X-Forwarded-For (use a LimitFilter, or set spec.clientAddress in the class's OperatorContext)";
 
 /// Chooses the definition that applies to a target.
 pub(in crate::model) fn choose(view: &View<'_>, target: TargetKind, key: &Key) -> Option<Attached> {
@@ -112,7 +112,9 @@ fn build_verdict(mut condition: Condition, attached: Attached, ours: bool) -> De
         .document
         .is_ok_and(|base| DefinitionNeeds::of(&base.document.value()).has_address_lists)
     {
-        notes.push(CHOSEN_ADDRESS.to_owned());
+        notes.push(format!(
+            "on a route that reports the limit ClientAddress, {CHOSEN_ADDRESS}"
+        ));
     }
     let ignored = (!attached.warnings.is_empty()).then(|| messages::list(attached.warnings));
     notes.extend(ignored.clone());

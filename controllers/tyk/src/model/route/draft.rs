@@ -42,8 +42,8 @@ pub(in crate::model) struct DraftGateway {
     pub(in crate::model) standbys: Vec<(Standby, Claim, Parents)>,
     /// The kept APIs that serve rules, while the Gateway has no connection and so gets no standbys.
     pub(in crate::model) leaves: Vec<(UnplannedLeaf, Parents)>,
-    /// The condition that tells what each rule demands.
-    pub(in crate::model) authentication: Option<Condition>,
+    /// The conditions that tell what each rule demands.
+    pub(in crate::model) demands: Vec<Condition>,
     /// A login protects a rule.
     pub(in crate::model) has_login: bool,
     /// The route's matches on each host and port.

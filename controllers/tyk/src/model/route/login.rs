@@ -6,6 +6,7 @@ use crate::{
     installation::markers::{ALLOW_LOGIN_SERVICES, LOGIN_SERVICE},
     model::engine::facts::{Attached, GatewayFacts},
     objects::route::Rule,
+    phrases::PAST_LOGIN,
     translate::needs::find_detour,
     verdict::Spared,
 };
@@ -20,7 +21,7 @@ pub(super) fn refuse_login(
     if !rule.leads_to_login {
         return Some(format!(
             "spec.rules[{index}].backendRefs: the route has the annotation {LOGIN_SERVICE} or one like it, and the rule leads \
-             past that login; write the annotation as NAME:PORT of the login's Service and lead each backend and mirror \
+             {PAST_LOGIN}; write the annotation as NAME:PORT of the login's Service and lead each backend and mirror \
              there, or name an AuthenticationFilter"
         ));
     }

@@ -6,6 +6,7 @@ use std::cmp::Reverse;
 use crate::{
     model::precedence::sample_requests::may_share_request,
     objects::route::{Match, Rule},
+    phrases::{ENABLE_EXTENSION, MEANT_TO_BE_OPEN},
 };
 
 /// Whether two matches differ at most in method, headers and query.
@@ -22,7 +23,7 @@ pub(in crate::model) fn share_path(one: &Match, other: &Match) -> bool {
     describe(one) == describe(other)
 }
 
-/// Two rules with different authentication, each with its index.
+/// Two rules with different protection, each with its index.
 pub(super) struct RulePair<'a> {
     pub(super) own: (usize, &'a Rule),
     pub(super) other: (usize, &'a Rule),
@@ -45,7 +46,7 @@ impl RulePair<'_> {
         let remedy = if is_ranked {
             "different paths, methods or headers"
         } else {
-            "different paths, or enable the extension precedence"
+            &format!("different paths, or {ENABLE_EXTENSION} precedence")
         };
         Some(format!(
             "spec.rules[{index}].filters: spec.rules[{at}] has path {path} too, and another authentication; give both rules the \
@@ -53,17 +54,23 @@ impl RulePair<'_> {
         ))
     }
 
+    /// Returns a path on which the own rule gets requests that the other one matches.
+    pub(super) fn find_taken_path(&self) -> Option<&str> {
+        let ((index, _), (at, _)) = (self.own, self.other);
+        self.find_path(|own, theirs| {
+            (own.specificity(), Reverse(index)) > (theirs.specificity(), Reverse(at))
+                && may_share_request(own, theirs)
+        })
+    }
+
     /// Explains that the own rule, which has no filter, would get requests of the protected other one. Tools for canaries add
     /// such rules.
     pub(super) fn find_theft(&self) -> Option<String> {
         let ((index, _), (at, _)) = (self.own, self.other);
-        let path = self.find_path(|own, theirs| {
-            (own.specificity(), Reverse(index)) > (theirs.specificity(), Reverse(at))
-                && may_share_request(own, theirs)
-        })?;
+        let path = self.find_taken_path()?;
         Some(format!(
             "spec.rules[{index}].filters: the rule has no authentication, and would get requests for path {path} that \
-             spec.rules[{at}] protects; give it an AuthenticationFilter, with anonymous if it is meant to be open"
+             spec.rules[{at}] protects; give it an AuthenticationFilter, with anonymous if it is {MEANT_TO_BE_OPEN}"
         ))
     }
 }

@@ -17,6 +17,7 @@ mod document;
 pub(super) mod draft;
 pub(super) mod filter;
 pub(super) mod identity_headers;
+pub(super) mod limits;
 mod login;
 pub(super) mod mixed_paths;
 pub(super) mod parent;

@@ -19,6 +19,7 @@ use crate::{
         HttpRoute, Key, KeyKind,
         route::{ParentRef, Rule},
     },
+    phrases::{NO_LISTENER, UNUSABLE_PARENT},
     verdict::Disposition,
 };
 
@@ -63,7 +64,7 @@ impl ParentRefusal {
     /// Keeps the APIs of a route whose Gateway is held; `None` for any other Gateway.
     pub(in crate::model) fn hold(gateway: &GatewayFacts) -> Option<Self> {
         let message = format!(
-            "Gateway {} cannot be used: {}",
+            "Gateway {} {UNUSABLE_PARENT}: {}",
             gateway.key,
             gateway.hold.as_ref()?
         );
@@ -229,7 +230,7 @@ fn select_listeners<'a>(
 ) -> Result<Listeners<'a>, String> {
     let GatewayFacts { key, listeners, .. } = gateway;
     if let Err(Unusable::Unreadable(why)) = &gateway.connection {
-        return Err(format!("Gateway {key} cannot be used: {why}"));
+        return Err(format!("Gateway {key} {UNUSABLE_PARENT}: {why}"));
     }
     // A reference to the Gateway never selects the listeners of its ListenerSets.
     let listeners = listeners
@@ -238,7 +239,7 @@ fn select_listeners<'a>(
         .filter(|(_, l)| l.set.as_ref() == set);
     if listeners.clone().next().is_none() {
         return Err(match set {
-            Some(set) => format!("ListenerSet {set} adds no listener to Gateway {key}; see its conditions"),
+            Some(set) => format!("ListenerSet {set} {NO_LISTENER} to Gateway {key}; see its conditions"),
             None => format!("Gateway {key} has no listeners"),
         });
     }

@@ -10,7 +10,7 @@ use super::{
 use crate::{
     model::{
         engine::facts::GatewayFacts,
-        precedence::presences::{Access, Presence, RuleMatch},
+        precedence::presences::{Access, Presence, Restriction, RuleMatch},
     },
     objects::{
         HttpRoute,
@@ -36,6 +36,8 @@ pub(in crate::model) fn describe_match(
             Access::Open if !is_served => Access::Harmless,
             access => access,
         },
+        restriction: (protection.find_restriction(position.0))
+            .filter(|one| is_served || *one == Restriction::Networks),
         has_login: protection.has_login(position.0),
         needs_consent: rule.is_some_and(|rule| !is_acme_challenge(rule)),
         services: backends.map(|backend| backend.target(&route.meta.key)).collect(),

@@ -8,7 +8,9 @@ use reconcile_kit::Condition;
 use super::{
     backend::Resolved,
     closed_rules::{DroppedRule, RuleClosing},
-    document, filter, login, mixed_paths,
+    document, filter,
+    limits::RouteLimits,
+    login, mixed_paths,
     parent::ParentRefusal,
 };
 use crate::{
@@ -27,12 +29,13 @@ use crate::{
             graph::TargetKind,
             view::View,
         },
-        precedence::presences::Access,
+        precedence::presences::{Access, Restriction},
     },
     objects::{
         AuthenticationFilter, HttpRoute, Key,
         route::{Filters, Match, Rule},
     },
+    phrases::MEANT_TO_BE_OPEN,
     verdict::{BaseDocument, Mode, Notice, Spared},
 };
 
@@ -42,6 +45,8 @@ const ACME_PATH: &str = "/.well-known/acme-challenge/";
 #[derive(Clone, Debug)]
 struct RuleProtection {
     access: Access,
+    /// `None` if no client can reach a backend past another rule's limits this way.
+    restriction: Option<Restriction>,
     /// Only the route's login authenticates its clients.
     has_login: bool,
     /// The document that its APIs are made from.
@@ -273,6 +278,15 @@ impl<'a> Protector<'a> {
                 .refuse_exemption(index, rule)
                 .or_else(|| self.find_clash(index, rule, is_open && reaches_backend(rule))),
         };
+        let limits = RouteLimits {
+            view: self.view,
+            route: self.route,
+            gateway: self.gateway,
+        };
+        let restriction = (reaches_backend(rule) && !is_acme_challenge(rule)).then(|| limits.assess(rule));
+        let fault = fault
+            .or_else(|| limits.refuse(index, rule, definition))
+            .or_else(|| restriction.and_then(|_| limits.find_theft(index, rule)));
         let spared = match definition {
             _ if fault.is_some() => Some(Spared::Nothing),
             _ if !reaches_backend(rule) || is_anonymous => None,
@@ -301,9 +315,10 @@ impl<'a> Protector<'a> {
         (
             RuleProtection {
                 access,
+                restriction,
                 has_login,
                 base,
-                spared,
+                spared: Spared::with_networks(spared, restriction.and(limits.find(rule)).map(Arc::as_ref)),
             },
             RuleClosing { fault, is_required },
         )
@@ -374,6 +389,7 @@ impl<'a> Protection<'a> {
             rules: (self.rules.iter())
                 .map(|rule| RuleProtection {
                     access: rule.access,
+                    restriction: rule.restriction,
                     has_login: rule.has_login,
                     base: None,
                     spared: None,
@@ -394,6 +410,10 @@ impl<'a> Protection<'a> {
 
     pub(in crate::model) fn find_access(&self, rule: usize) -> Access {
         self.rules.get(rule).map_or(Access::Harmless, |rule| rule.access)
+    }
+
+    pub(in crate::model) fn find_restriction(&self, rule: usize) -> Option<Restriction> {
+        self.rules.get(rule)?.restriction
     }
 
     pub(in crate::model) fn has_login(&self, rule: usize) -> bool {
@@ -444,7 +464,7 @@ impl<'a> Protection<'a> {
         let index = self.rules.iter().position(|rule| rule.access == Access::Open)?;
         let message = format!(
             "spec.rules[{index}] is open, because TykOasApiDefinition {own} replaces the Gateway's {replaced} with its \
-             authentication; give the rule an AuthenticationFilter, with anonymous if it is meant to be open"
+             authentication; give the rule an AuthenticationFilter, with anonymous if it is {MEANT_TO_BE_OPEN}"
         );
         self.refusal
             .is_none()

@@ -67,7 +67,11 @@ pub(super) fn finish(draft: Draft, claims: &Claims) -> (RouteAnswer, Vec<Offer>)
         let mut conditions = vec![accepted, draft.resolved.clone()];
         conditions.extend(partially);
         let gateway = drafted.filter(|_| is_served);
-        conditions.extend(gateway.and_then(|gateway| report_demands(position, gateway, claims)));
+        conditions.extend(
+            gateway
+                .into_iter()
+                .flat_map(|gateway| report_demands(position, gateway, claims)),
+        );
         verdict.parents.push(ParentVerdict {
             parent: parent.parent.clone(),
             gateway: parent.gateway.clone(),
@@ -109,9 +113,11 @@ pub(super) fn finish(draft: Draft, claims: &Claims) -> (RouteAnswer, Vec<Offer>)
     (answer, offers)
 }
 
-/// Returns the condition that tells what each rule demands on one parent.
-fn report_demands(position: usize, gateway: &DraftGateway, claims: &Claims) -> Option<Condition> {
-    let condition = gateway.authentication.as_ref()?;
+/// Returns the conditions that tell what each rule demands on one parent.
+fn report_demands(position: usize, gateway: &DraftGateway, claims: &Claims) -> Vec<Condition> {
+    if gateway.demands.is_empty() {
+        return Vec::new();
+    }
     let mut outranked = OutrankedRules::default();
     for (plan, claim, _) in gateway
         .plans
@@ -128,7 +134,7 @@ fn report_demands(position: usize, gateway: &DraftGateway, claims: &Claims) -> O
         };
         rules.extend(gateway.rules.get(&*claim.place.path).into_iter().flatten());
     }
-    Some(outranked.correct(condition))
+    gateway.demands.iter().map(|one| outranked.correct(one)).collect()
 }
 
 /// Moves the served plans of a Gateway into the verdict, and the offers that won into `offers`. Returns the ids of the kept

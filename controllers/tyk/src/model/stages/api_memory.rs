@@ -51,7 +51,7 @@ pub(super) fn estimate_kib(plan: &ApiPlan) -> u32 {
                 false,
             )
         }
-        Some((Role::ServerName(_), _)) => (0, 0, false),
+        Some((Role::ServerName(_) | Role::Gate(_) | Role::Limiter(_), _)) => (0, 0, false),
         Some((Role::Redirector, _)) => (0, 0, true),
         Some(_) => (methods, 0, false),
     };

@@ -5,29 +5,50 @@ use std::collections::{BTreeMap, BTreeSet};
 use reconcile_kit::Condition;
 
 use crate::{
-    access::demands::{AUTHENTICATION, BYPASSED, RuleDemand, add_bypasses, format_demands},
+    access::demands::{AUTHENTICATION, BYPASSED, LIMIT_FILTER, RuleDemand, add_bypasses, format_demands},
     installation::markers::{REQUIRE_AUTHENTICATION, SHARE_WITH},
     model::{
         common::messages,
         precedence::{
             bypasses::{Bypass, BypassCause, Closure},
+            presences::Safeguard,
             sample_requests::SampleRequest,
         },
-        route::closed_rules::DroppedRule,
+        route::{closed_rules::DroppedRule, limits::OPEN_ON_PURPOSE},
     },
     objects::{HttpRoute, Key},
+    phrases::{FOREIGN_RULE, MEANT_TO_BE_OPEN},
     verdict::{Notice, ParentVerdict, RouteVerdict},
 };
 
-/// Makes the condition Authentication False for each parent with a bypass, and adds a warning.
+/// Makes the condition Authentication or LimitFilter False for each parent with a bypass, and adds a warning.
 pub(super) fn report_bypasses(verdict: &mut RouteVerdict, route: &HttpRoute, bypasses: &[Bypass]) {
+    for safeguard in [Safeguard::Credential, Safeguard::Limits] {
+        report_safeguard(verdict, route, safeguard, bypasses);
+    }
+}
+
+fn report_safeguard(
+    verdict: &mut RouteVerdict,
+    route: &HttpRoute,
+    safeguard: Safeguard,
+    bypasses: &[Bypass],
+) {
     let mut first = None;
     for (position, parent) in verdict.parents.iter_mut().enumerate() {
-        let own = bypasses.iter().filter(|one| one.parents.contains(&position));
+        let own = bypasses
+            .iter()
+            .filter(|one| one.safeguard == safeguard && one.parents.contains(&position));
         let rules: BTreeSet<usize> = own.clone().map(|one| one.rule).collect();
-        add_missing_demands(parent, route, &rules);
+        let type_ = match safeguard {
+            Safeguard::Credential => {
+                add_missing_demands(parent, route, &rules);
+                AUTHENTICATION
+            }
+            Safeguard::Limits => LIMIT_FILTER,
+        };
         let mut conditions = parent.conditions.iter_mut();
-        if let Some(condition) = conditions.find(|one| one.type_ == AUTHENTICATION && !rules.is_empty()) {
+        if let Some(condition) = conditions.find(|one| one.type_ == type_ && !rules.is_empty()) {
             let are_all_open = own.clone().all(|one| !one.is_stranger);
             let sentences: Vec<String> = own.map(|one| describe_bypass(one, &route.meta.key)).collect();
             first = first.or_else(|| sentences.first().cloned());
@@ -61,9 +82,13 @@ fn add_missing_demands(parent: &mut ParentVerdict, route: &HttpRoute, bypassed: 
 
 fn describe_bypass(bypass: &Bypass, route: &Key) -> String {
     let is_own = bypass.open_route.namespace == route.namespace;
-    let quality = if bypass.is_stranger { "foreign" } else { "open" };
+    let quality = if bypass.is_stranger {
+        FOREIGN_RULE
+    } else {
+        "open rule"
+    };
     let open = format!(
-        "{quality} rule {} of {}",
+        "{quality} {} of {}",
         bypass.open_rule,
         bypass.open_route.route_title()
     );
@@ -91,9 +116,13 @@ fn describe_bypass(bypass: &Bypass, route: &Key) -> String {
         );
     }
     let step = if is_own { "give" } else { "ask its owner to give" };
-    format!(
-        "{fact} ({own_step}{step} that rule an AuthenticationFilter, with anonymous if it is meant to be open)"
-    )
+    let filter = match bypass.safeguard {
+        Safeguard::Credential => {
+            &format!("an AuthenticationFilter, with anonymous if it is {MEANT_TO_BE_OPEN}")
+        }
+        Safeguard::Limits => OPEN_ON_PURPOSE,
+    };
+    format!("{fact} ({own_step}{step} that rule {filter})")
 }
 
 /// The values that another namespace's rule matches may be its secrets, so only `is_own` shows values.
@@ -136,7 +165,7 @@ pub(super) fn describe_closures(closures: &[&Closure], is_ranked: bool) -> Vec<D
         let why = format!(
             "spec.rules[{rule}]: the rule is open, and would get requests that {} protects with the annotation \
              {REQUIRE_AUTHENTICATION} or a login, on {}, path {}; {scope} answer 500 until you give it an AuthenticationFilter, with \
-             anonymous if it is meant to be open",
+             anonymous if it is {MEANT_TO_BE_OPEN}",
             closure.protected_route.route_title(),
             messages::host(closure.host.as_deref().or(closure.open.host.as_deref())),
             closure.protected_path,

@@ -41,6 +41,7 @@ enum Limit {
     Streams,
     BoundedStreams,
     WebSockets,
+    H2cOffers,
     GrpcCodecs,
     MirroredBodies,
     UpgradeCookie,
@@ -54,6 +55,7 @@ enum Limit {
     ClientCertificates,
     ClientAddress,
     FormsWithClaims,
+    FormsWithRate,
     CredentialInQuery,
     CredentialInCookie,
     CacheOff,
@@ -68,12 +70,16 @@ const BOUNDED_STREAMS: &str = "the Gateway's maxRequestBytes makes Tyk read each
     with maxRequestBytes: 0)";
 const UNASKED_CERTIFICATES: &str =
     "Tyk asks no client for the definition's clientCertificates (disable all extensions)";
-const CACHE_OFF: &str = "the definition's cache is off for a wildcard and without a hostname, because Tyk would give one host's \
-    answer to another (name each host in the route)";
+const CACHE_OFF: &str = "the definition's cache is off for a wildcard, without a hostname, and under a LimitFilter's rate, because \
+    Tyk would give one client's answer to another (name each host in the route, and combine a rate with an AuthenticationFilter)";
 const SHARED_CACHE: &str = "clients with one address and the same credentials, or none, share cached answers with their \
     Set-Cookie (cache only public operations, or let Tyk authenticate)";
 const LOST_FORMS: &str = "form bodies that are chunked, above 10 MiB, or sent with GET or DELETE may be lost or get 500 (pass \
     the token there instead of its claims)";
+const COUNTED_FORMS: &str = "with a rate for each address, form bodies that are chunked, above 10 MiB, or sent with GET or DELETE may \
+    be lost or get 500 (count by Route there)";
+const H2C_OFFERS: &str = "without TLS, a client's offer of h2c reaches a WebSocket backend, which may drop the body (use HTTPS, or a \
+    definition without scopeCheck and versioning)";
 const SORTED_QUERY: &str = "Tyk sorts and re-encodes the query when it removes the credential, and drops parameters with a \
     semicolon (set keepCredential)";
 const WRONG_COOKIE: &str = "Tyk removes the first cookie whose name begins with that of the credential, which may be another one \
@@ -152,6 +158,8 @@ impl Limit {
             Self::ClientCertificates => UNASKED_CERTIFICATES,
             Self::ValidatedBodies => VALIDATED_BODIES,
             Self::BoundedStreams => BOUNDED_STREAMS,
+            Self::FormsWithRate => COUNTED_FORMS,
+            Self::H2cOffers => H2C_OFFERS,
             Self::CacheOff => CACHE_OFF,
             Self::SharedCache => SHARED_CACHE,
             Self::ClientAddress => CHOSEN_ADDRESS,
@@ -314,7 +322,11 @@ fn find_limits<'a>(plans: &[&'a ApiPlan], passing: Option<bool>) -> BTreeMap<Lim
         found.retain(|limit, _| {
             !matches!(
                 limit,
-                Limit::OtherMethods | Limit::FormBodies | Limit::FormsWithClaims | Limit::TokensInUrl
+                Limit::OtherMethods
+                    | Limit::FormBodies
+                    | Limit::FormsWithClaims
+                    | Limit::FormsWithRate
+                    | Limit::TokensInUrl
             )
         });
     }
@@ -359,7 +371,7 @@ fn judge_unranked(plan: &ApiPlan) -> [(Limit, bool); 6] {
     ]
 }
 
-fn judge_leaf(plan: &ApiPlan, leaf: &Leaf, is_hop: bool) -> [(Limit, bool); 10] {
+fn judge_leaf(plan: &ApiPlan, leaf: &Leaf, is_hop: bool) -> [(Limit, bool); 12] {
     let (operations, ways) = (|| plan.operations.values(), || leaf.ways.iter());
     let is_scripted = leaf.is_scripted_redirect();
     let is_rewritten = leaf.rejects_misses || ways().any(|way| way.target.is_some());
@@ -389,6 +401,16 @@ fn judge_leaf(plan: &ApiPlan, leaf: &Leaf, is_hop: bool) -> [(Limit, bool); 10] 
             leaf.transport == Transport::H2c
                 && leaf.grpc.is_none()
                 && leaf.mirroring != Some(Mirroring::Sink),
+        ),
+        (
+            Limit::FormsWithRate,
+            plan.find_limits().is_some_and(|limits| limits.counts_addresses()),
+        ),
+        (
+            Limit::H2cOffers,
+            leaf.has_websockets
+                && leaf.protocol != Some("https")
+                && leaf.gating.as_ref().is_none_or(|one| !one.diverts_h2c),
         ),
         (Limit::MirroredBodies, leaf.mirroring.is_some()),
         (Limit::UpgradeCookie, leaf.sessions.is_some()),
@@ -470,7 +492,10 @@ fn judge_definition<'a>(plans: &[&'a ApiPlan], is_selected: bool) -> Vec<(Limit,
             (Limit::ValidatedBodies, validates_unbounded_bodies(plan)),
             (Limit::CacheOff, needs.caches && !plan.caches()),
             (Limit::SharedCache, plan.caches() && admits_strangers(plan)),
-            (Limit::ClientAddress, needs.has_address_lists),
+            (
+                Limit::ClientAddress,
+                needs.has_address_lists && !plan.has_true_address(),
+            ),
             (
                 Limit::FormsWithClaims,
                 plan.base.as_ref().is_some_and(|own| own.document.has_claims()),

@@ -4,7 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::bypass_report::describe_closures;
 use crate::{
-    access::{demands::CLOSED_BY_DEMAND, filter::identify_policy_document},
+    access::{
+        demands::{CLOSED_BY_DEMAND, SOURCE_HIDDEN},
+        filter_policies::list_possible_ids,
+    },
     annotation::RecordedIds,
     installation::{extension::Extension, markers},
     model::{
@@ -20,6 +23,7 @@ use crate::{
             draft::{Draft, DraftGateway, read_record},
             filter,
             identity_headers::guard_identity,
+            limits::RouteLimits,
             parent::{self, DraftParent, ParentRefusal, Parents, attached_parents},
             protection::Protection,
             size::RouteSize,
@@ -163,6 +167,8 @@ fn add_warnings(
     notices: &mut BTreeSet<(&'static str, String)>,
 ) {
     notices.extend(protection.warn_of_removal().map(|one| (one.reason, one.message)));
+    let hidden = draft.demands.iter().filter(|one| one.reason == SOURCE_HIDDEN);
+    notices.extend(hidden.map(|one| (one.reason, one.message.clone())));
     // Tyk answers none of its own paths on a port that it opens for a listener.
     if facts
         .claiming_listeners()
@@ -359,21 +365,19 @@ impl<'a> RoutePlanner<'a> {
             };
         }
         let mut draft = self.plan_rules(gateway, rules, protection);
-        draft.authentication = protection.report(self.route, &draft.dropped);
+        let (view, route) = (self.view, self.route);
+        draft.demands.extend(protection.report(route, &draft.dropped));
+        draft
+            .demands
+            .extend(RouteLimits { view, route, gateway }.report(&draft.dropped));
         draft.has_login = (0..self.route.rules.len()).any(|rule| protection.has_login(rule));
         let closures = self.view.closures(&self.route.meta.key, &gateway.key);
         draft
             .dropped
             .extend(describe_closures(&closures, draft.is_ranked));
         // Kept APIs need the policies of their filters.
-        for name in self
-            .route
-            .rules
-            .iter()
-            .filter_map(|rule| rule.filters.authentication.as_ref())
-        {
+        for id in list_possible_ids(self.route) {
             let parents = attached_parents(self.parents, &gateway.key).map(|(position, _)| position);
-            let id = identify_policy_document(&self.route.meta.key, name);
             draft.unplanned.push((parents.collect(), id, None));
         }
         draft

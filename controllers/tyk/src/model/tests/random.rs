@@ -95,7 +95,7 @@ const PATHS: [&str; 4] = ["/", "/a", "/a/b", "/tyk/x"];
 /// A random object of a place.
 fn object(r: &mut Random, kind: Kind, namespace: &str, name: &str) -> Object {
     match kind {
-        Kind::AuthenticationFilter => unreachable!("no place has this kind"),
+        Kind::AuthenticationFilter | Kind::LimitFilter => unreachable!("no place has this kind"),
         Kind::GatewayClass => {
             let mut o = class();
             o.meta.key = Key::cluster(name);

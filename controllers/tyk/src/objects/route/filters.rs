@@ -16,6 +16,8 @@ use crate::{
     },
 };
 
+const LIMIT_KIND: &str = "LimitFilter";
+
 /// Merges the filters of a rule.
 pub(super) fn read_filters(list: Field<'_>, needs: &Needs) -> (Filters, FilterIndices) {
     let (mut filters, mut places) = (Filters::default(), FilterIndices::default());
@@ -26,9 +28,12 @@ pub(super) fn read_filters(list: Field<'_>, needs: &Needs) -> (Filters, FilterIn
             continue;
         };
         at.forbid_unknown(&["type", name]);
-        if seen.contains(&name) && name != "requestMirror" {
+        let settings = at.field(name);
+        let is_limit = name == "extensionRef" && settings.field("kind").text() == Some(LIMIT_KIND);
+        let slot = if is_limit { LIMIT_KIND } else { name };
+        if seen.contains(&slot) && name != "requestMirror" {
             let remedy = if name == "extensionRef" {
-                "keep one, or give each a rule and a path of its own"
+                "keep one of each kind, or give each a rule and a path of its own"
             } else {
                 "merge the two filters"
             };
@@ -36,8 +41,14 @@ pub(super) fn read_filters(list: Field<'_>, needs: &Needs) -> (Filters, FilterIn
                 .refuse(format!("{type_} may stand once in a rule; {remedy}"));
             continue;
         }
-        seen.push(name);
-        let settings = at.field(name);
+        seen.push(slot);
+        if is_limit {
+            needs.record(
+                Extension::Precedence,
+                settings,
+                "LimitFilter is not supported; remove the filter",
+            );
+        }
         if name == "cors" {
             let why =
                 "CORS is not supported; remove the filter and set CORS in an attached TykOasApiDefinition";
@@ -55,6 +66,7 @@ pub(super) fn read_filters(list: Field<'_>, needs: &Needs) -> (Filters, FilterIn
                 (filters.redirect, places.redirect) = (read_redirect(settings, needs), index)
             }
             "requestMirror" => filters.mirrors.extend(read_mirror(settings, index)),
+            "extensionRef" if is_limit => filters.limit = read_extension(settings),
             "extensionRef" => filters.authentication = read_extension(settings),
             "cors" => filters.cors = Some(read_cors(settings).into()),
             _ => {
@@ -112,18 +124,20 @@ fn find_settings(type_: &str, at: Field<'_>) -> Option<&'static str> {
     }
 }
 
-/// Returns the name of the AuthenticationFilter, and refuses a reference to any other kind.
+/// Returns the name of one of Routewright's filters, and refuses a reference to any other kind.
 fn read_extension(at: Field<'_>) -> Option<Box<str>> {
     let reference: api::HttpRouteRulesFiltersExtensionRef = at.decode_strict();
     let kind = "AuthenticationFilter";
-    if reference.group != ROUTEWRIGHT_GROUP || reference.kind != kind {
+    if reference.group != ROUTEWRIGHT_GROUP || ![kind, LIMIT_KIND].contains(&reference.kind.as_str()) {
         return at.overrule(format!(
-            "ExtensionRef is not supported for this group and kind; name the kind {kind} of the group {ROUTEWRIGHT_GROUP}, or \
-             remove the filter"
+            "ExtensionRef is not supported for this group and kind; name the kind {kind} or {LIMIT_KIND} of the group \
+             {ROUTEWRIGHT_GROUP}, or remove the filter"
         ));
     }
     if !text::is_object_name(&reference.name) {
-        return at.field("name").fail(format!("must be the name of an {kind}"));
+        return at
+            .field("name")
+            .fail(format!("must be the name of the {}", reference.kind));
     }
     Some(reference.name.into())
 }

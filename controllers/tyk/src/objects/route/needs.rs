@@ -5,6 +5,7 @@ use std::cell::RefCell;
 use crate::{
     installation::extension::{Extension, Extensions},
     objects::{Problem, field::Field},
+    phrases::ENABLE_EXTENSION,
 };
 
 /// A field that is served only with an extension.
@@ -43,7 +44,7 @@ pub(super) fn list_refusals(needs: &[Need], problems: &[Problem], enabled: Exten
     };
     let outermost = unmet().filter(|need| !unmet().any(|outer| is_inside(&need.path, outer)));
     let refusals = outermost.map(|need| {
-        let message = format!("{} (or enable the extension {})", need.refusal, need.extension);
+        let message = format!("{} (or {ENABLE_EXTENSION} {})", need.refusal, need.extension);
         Problem::new(&need.path, message)
     });
     let is_hidden =

@@ -51,8 +51,11 @@ impl HttpRoute {
         }
         ((), route.problems) = Field::root(value, "spec").collect(|spec| route.read(spec));
         route.read_login(value);
-        if route.meta.deleting || route.rules.iter().any(Rule::may_split) {
-            route.marks = own_annotations(value).into_iter().collect();
+        let marks = own_annotations(value);
+        // Any rule may have a gate, and then the annotation lists several ids.
+        let has_several = marks.iter().any(|mark| mark.1.contains(','));
+        if route.meta.deleting || has_several || route.rules.iter().any(Rule::may_split) {
+            route.marks = marks.into_iter().collect();
         }
         route
     }

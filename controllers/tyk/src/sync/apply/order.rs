@@ -10,7 +10,8 @@ use crate::{
         document::{Placement, Summary},
         observed::Observed,
     },
-    verdict::{Mode, ranked::HOP_PATH},
+    translate::limits::FILTER_POLICY,
+    verdict::{Mode, ranked::is_hop_path},
 };
 
 /// A removal to send, and its document if Tyk shows one.
@@ -34,17 +35,15 @@ pub(super) fn split_inherited(
     removals.into_iter().partition(is_inherited)
 }
 
-fn is_hop_path(path: &str) -> bool {
-    let digest = path.strip_prefix(HOP_PATH).unwrap_or_default();
-    digest.len() > 16 && digest.bytes().all(|byte| byte.is_ascii_hexdigit())
-}
-
 /// Splits off the removals of hops whose route goes on serving. They follow the reload: a request that has passed the old leaf
-/// may be in the script of a mirror, and still needs its hop.
+/// may be in the script of a mirror, and still needs its hop. The same goes for the policy of a filter, because a reload takes
+/// the policies before the APIs.
 pub(super) fn split_hops(removals: Vec<Going>, writes: &[Write], mode: Mode) -> (Vec<Going>, Vec<Going>) {
     removals.into_iter().partition(|(removal, shown)| {
         mode == Mode::OpenSource
-            && shown.as_ref().is_some_and(|shown| is_hop_path(&shown.path))
+            && shown
+                .as_ref()
+                .is_some_and(|shown| is_hop_path(&shown.path) || removal.id.contains(FILTER_POLICY))
             && writes.iter().any(|write| write.entry == removal.entry)
     })
 }

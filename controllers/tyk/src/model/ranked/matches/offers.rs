@@ -32,6 +32,7 @@ impl Matching<'_> {
             is_server_name: false,
             closure: None,
             access: host.protection.find_access(choice.position.0),
+            restriction: host.protection.find_restriction(choice.position.0),
             pattern: choice.find_pattern().map(Box::new),
         };
         let plan_front = |front: Front| {

@@ -94,7 +94,7 @@ impl Matching<'_> {
                 if let Some(offer) = draft.offers.last_mut() {
                     let contribution = Arc::make_mut(&mut offer.contribution);
                     (contribution.specificity, contribution.closure) = (choice.specificity(), Some(number));
-                    contribution.access = Access::Protected;
+                    (contribution.access, contribution.restriction) = (Access::Protected, None);
                 }
             }
         }

@@ -34,6 +34,8 @@ pub(super) struct RouteKind {
     pub(super) shared: Vec<Value>,
     /// Further fields of the Gateway's spec.
     pub(super) gateway: Map<String, Value>,
+    /// `spec.clientAddress`
+    pub(super) client_address: Option<Value>,
     /// The fields of `spec.managed`.
     pub(super) managed: Map<String, Value>,
     /// Extensions beyond `all`.

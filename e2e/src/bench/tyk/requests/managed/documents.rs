@@ -123,7 +123,7 @@ fn list_platform(kind: &RouteKind, certificates: &Certificates, backends: [u16; 
         json!({"group": "tyk.tyk.io", "kind": "OperatorContext", "namespace": "infra", "name": "tyk"});
     objects.extend([
         json!({"apiVersion": "tyk.tyk.io/v1alpha1", "kind": "OperatorContext", "metadata": {"namespace": "infra", "name": "tyk"},
-               "spec": {"managed": kind.managed}}),
+               "spec": {"managed": kind.managed, "clientAddress": kind.client_address}}),
         json!({"apiVersion": api, "kind": "GatewayClass", "metadata": {"name": "tyk"},
                "spec": {"controllerName": "routewright.dev/tyk", "parametersRef": context}}),
         json!({"apiVersion": api, "kind": "Gateway", "metadata": {"namespace": "infra", "name": "edge"}, "spec": gateway}),

@@ -247,6 +247,39 @@
     - {apiVersion: routewright.dev/v1alpha1, kind: AuthenticationFilter, metadata: {namespace: shop, name: r$N}, spec: $FILTER}
   request: {headers: {Authorization: $TOKEN}}
 
+- name: true client address
+  clientAddress: {}
+  rules:
+    - {matches: *app, backendRefs: *web}
+
+- name: limit by networks
+  rules: &limited
+    - matches: *app
+      filters: [{type: ExtensionRef, extensionRef: {group: routewright.dev, kind: LimitFilter, name: office}}]
+      backendRefs: *web
+  shared:
+    - apiVersion: routewright.dev/v1alpha1
+      kind: LimitFilter
+      metadata: {namespace: shop, name: office}
+      spec: {allow: [127.0.0.0/8, "2001:db8::/32"]}
+
+- name: limit by a rate for the route
+  rules: *limited
+  shared:
+    - apiVersion: routewright.dev/v1alpha1
+      kind: LimitFilter
+      metadata: {namespace: shop, name: office}
+      spec: {rate: {requests: 1000000, per: 1s, by: Route}}
+
+- name: limit by networks and a rate for each address
+  stories: [limit-filter]
+  rules: *limited
+  shared:
+    - apiVersion: routewright.dev/v1alpha1
+      kind: LimitFilter
+      metadata: {namespace: shop, name: office}
+      spec: {allow: [127.0.0.0/8], rate: {requests: 1000000, per: 1s, by: Address}}
+
 - name: host of a ListenerSet
   stories: [listener-set]
   gateway: {allowedListeners: {namespaces: {from: All}}}

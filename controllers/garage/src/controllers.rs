@@ -18,7 +18,7 @@ use crate::{
         self, BucketController, BucketEffects, KeyCheck, OldAliases, on_alias_move, on_alias_release,
         ownership::Rivals, progress::is_generation_due,
     },
-    connect_only::{self, ClusterController, HandleReason, Probe, on_target},
+    connect_only::{self, ClusterController, HandleReason, Probe, on_target, outages::follow_outages},
     exposure,
     facts::{
         bucket::Bucket,
@@ -111,7 +111,9 @@ fn register_gauges(mut operator: Operator, caches: &Caches, options: &Options) -
             .listens(&caches.buckets, bucket::metrics::count_full_buckets(&metrics));
     }
     if options.buckets || options.keys {
-        operator = operator.listens(&caches.clusters, count_clusters(&metrics));
+        operator = operator
+            .listens(&caches.clusters, count_clusters(&metrics))
+            .listens(&caches.clusters, follow_outages(&metrics));
     }
     operator
 }
@@ -132,6 +134,7 @@ pub fn declare_metrics(metrics: &Metrics) {
     drop(bucket::metrics::count_buckets(metrics));
     drop(bucket::metrics::count_full_buckets(metrics));
     drop(count_clusters(metrics));
+    drop(follow_outages(metrics));
     drop(count_keys(metrics));
     KeyMeter::new(metrics);
 }

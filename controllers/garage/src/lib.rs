@@ -17,6 +17,7 @@ pub mod facts;
 pub mod key;
 mod last_access;
 mod pause;
+pub mod phrases;
 mod spec_warnings;
 mod status_edits;
 #[cfg(any(test, feature = "testing"))]

@@ -118,6 +118,7 @@ impl AdminClient {
             server.address = self.endpoint.0.host_str().unwrap_or_default(),
             http.response.status_code = tracing::field::Empty,
             error.class = tracing::field::Empty,
+            error.message = tracing::field::Empty,
             otel.status_code = tracing::field::Empty,
         );
         let mut request = self
@@ -139,6 +140,7 @@ impl AdminClient {
             // A lookup that finds no bucket is not a failure.
             if error.class() != AdminErrorClass::NotFound {
                 span.record("otel.status_code", "ERROR");
+                span.record("error.message", tracing::field::display(error));
             }
         }
         answer
@@ -150,7 +152,7 @@ impl AdminClient {
             .await
             .map_err(|e| self.build_transport_error(call, &e))?;
         let status = response.status();
-        tracing::Span::current().record("http.response.status_code", status.as_u16());
+        tracing::Span::current().record("http.response.status_code", i64::from(status.as_u16()));
         if status.is_redirection() {
             let target = describe_redirect(&self.endpoint.0, redirect_target(&response));
             let detail = format!(

@@ -17,6 +17,7 @@ use crate::{
         reference::{build_grant_reference, cluster_of, find_missing_grant, may_adopt, namespace_of},
     },
     pause::find_pause,
+    phrases::NOT_ALLOWED,
 };
 
 /// The finalizer of another operator for this API group. That operator manages each object that carries it.
@@ -252,7 +253,7 @@ fn find_spec_problem(bucket: &GarageBucket, facts: &dyn Facts) -> Result<Option<
     };
     if !facts.guards().allows_alias(&alias) {
         return Ok(Some(format!(
-            "{field}: the alias {alias:?} is a hostname for Garage's web API and is not allowed here: set a \
+            "{field}: the alias {alias:?} is a hostname for Garage's web API and {NOT_ALLOWED}: set a \
              spec.globalAlias without '.', or {} or a name below",
             facts.guards().hostname_suffixes.join(" or ")
         )));

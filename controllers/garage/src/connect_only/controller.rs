@@ -14,7 +14,7 @@ use reconcile_kit::{
 use routewright_crds::GarageCluster;
 
 use super::{
-    HandlePhase, HandleSpec, HandleVerdict,
+    HandlePhase, HandleReason, HandleSpec, HandleVerdict,
     admin_access::{Access, admin_spec},
     cluster_ref::{Followed, follow, reference_of},
     spec::validate_spec,
@@ -87,13 +87,18 @@ fn report_probe(cluster: &GarageCluster, end: End<'_, ClusterController>) -> Rep
         _ => return Report::untouched(Outcome::Done),
     };
     let running = probed.phase == HandlePhase::Running;
-    let outcome = if running {
-        Outcome::RequeueAfter(probed.retry)
-    } else {
+    // An object that is missing may still be on its way. Any other fault raises a Warning.
+    let is_awaited = matches!(
+        probed.reason,
+        HandleReason::ClusterNotFound | HandleReason::TokenNotFound
+    );
+    let outcome = if is_awaited {
         Outcome::Waiting {
             reason: "admin api",
             retry: probed.retry,
         }
+    } else {
+        Outcome::RequeueAfter(probed.retry)
     };
     let ready = Condition::new("Ready", running, probed.reason.as_str(), probed.message.clone());
     Report::new(outcome)

@@ -4,6 +4,7 @@
 pub mod admin_access;
 mod cluster_ref;
 mod controller;
+pub(crate) mod outages;
 mod s3_address;
 mod spec;
 mod verdict;

@@ -18,6 +18,7 @@ use crate::facts::{
     reference::{cluster_of, namespace_of},
     service::{ServiceAddress, ServiceShape},
 };
+use crate::phrases::BACKEND_SERVICE;
 
 /// Reads the backend of a live child.
 pub(super) fn read_backend(kind: ExposureKind, live: &Child) -> Option<Backend> {
@@ -150,7 +151,7 @@ pub(super) fn find_dead_end(backend: &Backend, bucket: &GarageBucket, facts: &dy
         .as_deref()
         .unwrap_or(namespace_of(&bucket.metadata));
     Some(format!(
-        "the backend Service {namespace}/{} {problem}",
+        "{BACKEND_SERVICE} {namespace}/{} {problem}",
         backend.name
     ))
 }

@@ -8,6 +8,7 @@ use reconcile_kit::Child;
 use serde_json::Value;
 
 use super::ingress::read_addresses;
+use crate::phrases::{DEFAULT_CAME_LATE, NO_CONTROLLER};
 
 /// The older way to name a class. Controllers that know only this way have no IngressClass object.
 pub const CLASS_ANNOTATION: &str = "kubernetes.io/ingress.class";
@@ -92,12 +93,9 @@ impl ClassState {
 
     /// Whether the message of a condition reports a state that [is certain](Self::is_certain).
     pub fn is_missing_in(message: &str) -> bool {
-        [
-            "so no controller serves it yet",
-            "is filled in only when an Ingress is created",
-        ]
-        .iter()
-        .any(|words| message.contains(words))
+        [NO_CONTROLLER, DEFAULT_CAME_LATE]
+            .iter()
+            .any(|words| message.contains(words))
     }
 
     /// Whether it is certain that no controller serves the Ingress by its class.
@@ -141,17 +139,15 @@ impl fmt::Display for ClassState {
         match self {
             Self::Fine => Ok(()),
             Self::Missing(name) => {
-                write!(
-                    f,
-                    "there is no IngressClass {name}, so no controller serves it yet"
-                )
+                write!(f, "there is no IngressClass {name}, {NO_CONTROLLER}")
             }
-            Self::NoDefault => f.write_str(
-                "it names no class and no IngressClass is the default, so no controller serves it yet",
+            Self::NoDefault => write!(
+                f,
+                "it names no class and no IngressClass is the default, {NO_CONTROLLER}",
             ),
             Self::Unclassed(default) => write!(
                 f,
-                "it names no class, and the default IngressClass {default} is filled in only when an Ingress is created: \
+                "it names no class, and the default IngressClass {default} {DEFAULT_CAME_LATE}: \
                  set spec.websiteExposure.ingress.ingressClassName, or delete the Ingress to have it created anew"
             ),
             Self::Unchecked(named) => {

@@ -7,6 +7,7 @@ use super::{
     child::{build_desired, build_redirect},
     resolved::Resolved,
 };
+use crate::phrases::KEEPS_CHANGING;
 
 /// Describes the first contested child that lacks a part of its wanted spec. A contest about metadata does not count.
 pub(super) fn describe_lost_spec(resolved: &Resolved, children: &Children) -> Option<String> {
@@ -22,7 +23,7 @@ pub(super) fn describe_lost_spec(resolved: &Resolved, children: &Children) -> Op
         };
         let field = find_lost_field(&desired, child.live.as_deref()?)?;
         Some(format!(
-            "{manager} keeps changing {field} of {} {}/{}; it is set again every 5 minutes: stop that client",
+            "{manager} {KEEPS_CHANGING} {field} of {} {}/{}; it is set again every 5 minutes: stop that client",
             child.kind.kind, child.namespace, child.name
         ))
     })

@@ -27,6 +27,7 @@ use super::{
     sharing::SharedHostname,
 };
 use crate::facts::bucket::complete_exposure;
+use crate::phrases::{BEING_DELETED, FOREIGN_CHILD, INSTALL_GATEWAY_API, KEEPS_DELETING};
 
 const CLASS_MISSING: &str = "IngressClassMissing";
 
@@ -172,11 +173,9 @@ pub(super) fn report_hold(kind: ExposureKind, bucket: &GarageBucket, reason: &Ho
             "Gateway API support is switched off: start the operator with --enable-gateway-api (chart value \
              gatewayAPI.enabled), or use spec.websiteExposure.ingress",
         ),
-        (ExposureKind::HttpRoute, HoldReason::ApiAbsent(_)) => (
-            Reason::GatewayAPIUnavailable,
-            "the API server does not serve gateway.networking.k8s.io/v1 HTTPRoute: install the Gateway API CRDs; the \
-             operator notices without a restart",
-        ),
+        (ExposureKind::HttpRoute, HoldReason::ApiAbsent(_)) => {
+            (Reason::GatewayAPIUnavailable, INSTALL_GATEWAY_API)
+        }
     };
     Report::new(Outcome::RequeueAfter(LONG_RETRY))
         .condition(condition(reason, message))
@@ -322,7 +321,7 @@ fn report_exposed(
     match &child.state {
         ChildState::Contested { .. } if child.live.is_none() => {
             let message = format!(
-                "another client keeps deleting {resolved}, or removing its labels; it is restored every 5 minutes: find and stop that client"
+                "another client {KEEPS_DELETING} {resolved}, or removing its labels; it is restored every 5 minutes: find and stop that client"
             );
             Report::new(Outcome::Done)
                 .condition(condition(Reason::NotReady, message))
@@ -571,7 +570,7 @@ fn judge_route(child: &SettledChild, parents: Option<&[Parent]>) -> Option<Condi
 
 fn describe_foreign(child: &dyn Display, owner: &str) -> Condition {
     let message = format!(
-        "{child} exists and is not this bucket's (controlled by {owner}), so it is left alone: delete or \
+        "{child} exists and {FOREIGN_CHILD} (controlled by {owner}), so it is left alone: delete or \
          rename it, or, if it has no controller, hand it over with the annotation routewright.dev/adopt set to \
          the bucket's uid"
     );
@@ -581,7 +580,7 @@ fn describe_foreign(child: &dyn Display, owner: &str) -> Condition {
 fn describe_terminating(child: &dyn Display, live: Option<&Child>) -> Condition {
     let finalizers = describe_finalizers(live);
     let message =
-        format!("{child} is being deleted and held back by {finalizers}: it is created anew once it is gone");
+        format!("{child} {BEING_DELETED} and held back by {finalizers}: it is created anew once it is gone");
     condition(Reason::NotReady, message)
 }
 

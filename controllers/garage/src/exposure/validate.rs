@@ -18,6 +18,7 @@ use crate::facts::{
     hostname_labels::NamespaceLimit,
     reference::{cluster_of, name_of, namespace_of, non_empty},
 };
+use crate::phrases::NOT_ALLOWED;
 
 pub(super) const HOSTNAMES_FIELD: &str = "spec.websiteExposure.hostnames";
 /// Most parents of an HTTPRoute.
@@ -83,7 +84,7 @@ pub(super) fn check_guards(
     }
     let refuse = |part: &str, key: &str, prefixes: &[String]| {
         let prefixes = prefixes.join(" or ");
-        let reason = format!("{key:?} is not allowed here: keys begin with {prefixes}");
+        let reason = format!("{key:?} {NOT_ALLOWED}: keys begin with {prefixes}");
         Err(blame_section(bucket, wanted.via, part, reason))
     };
     if let Some(key) = keys_of(wanted.labels).find(|key| !guards.allows_label(key)) {
@@ -137,7 +138,7 @@ pub(super) fn check_namespace_limit(
 
 pub(super) fn describe_disallowed(host: &str, guards: &Guards) -> String {
     let suffixes = guards.hostname_suffixes.join(" or ");
-    format!("{host:?} is not allowed here: use {suffixes} or a name below")
+    format!("{host:?} {NOT_ALLOWED}: use {suffixes} or a name below")
 }
 
 /// Blames a field below `ingress` or `gateway`.

@@ -11,6 +11,7 @@ use super::{
     grant_object::{GrantPart, GrantSpec, GrantTarget},
     lookup::Unseen,
 };
+use crate::phrases::MAY_NOT_USE;
 
 /// Kinds that an empty `spec.to` covers. A GarageKey must always be listed.
 const COVERED_BY_EMPTY_TO: [&str; 2] = ["GarageCluster", "GarageBucket"];
@@ -45,7 +46,7 @@ impl Denied {
             to_name,
         } = reference;
         let mut message = format!(
-            "{from_kind}s of namespace {from_namespace} may not use {to_kind} {to_namespace}/{to_name}: create a \
+            "{from_kind}s of namespace {from_namespace} {MAY_NOT_USE} {to_kind} {to_namespace}/{to_name}: create a \
              GarageReferenceGrant in namespace {to_namespace} with spec.from \
              [{{kind: {from_kind}, namespace: {from_namespace}}}] and spec.to [{{kind: {to_kind}, name: {to_name}}}]"
         );

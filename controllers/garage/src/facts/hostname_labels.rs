@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::guards::is_at_or_below;
+use crate::phrases::NOT_ALLOWED;
 
 /// A label `<prefix><suffix>: "true"` allows the suffix and every name below it.
 const LABEL_PREFIX: &str = "hostnames.routewright.dev/";
@@ -43,7 +44,7 @@ impl NamespaceLimit {
                 ));
             }
         };
-        Some(format!("{host:?} is not allowed here: {remedy}"))
+        Some(format!("{host:?} {NOT_ALLOWED}: {remedy}"))
     }
 }
 

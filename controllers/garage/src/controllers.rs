@@ -8,7 +8,6 @@ use reconcile_kit::{
     metrics::Metrics,
     operator::ControllerBuilder,
 };
-use routewright_crds::GarageCluster;
 use tokio::sync::Notify;
 
 use crate::{
@@ -21,11 +20,12 @@ use crate::{
     connect_only::{self, ClusterController, HandleReason, Probe, on_target, outages::follow_outages},
     exposure,
     facts::{
+        CachedCluster,
         bucket::Bucket,
         caches::{BUCKETS, CLUSTERS, Caches, GRANTS, KEYS},
         gauge::count_by_reason,
         guards::Guards,
-        triggers::{watch_facts, watch_retained, watch_scheme},
+        triggers::{watch_facts, watch_retained},
     },
     key::{
         self, Clock, KeyController, KeyEffects,
@@ -118,7 +118,7 @@ fn register_gauges(mut operator: Operator, caches: &Caches, options: &Options) -
     operator
 }
 
-fn count_clusters(metrics: &Metrics) -> Listener<GarageCluster> {
+fn count_clusters(metrics: &Metrics) -> Listener<CachedCluster> {
     let help = "GarageClusters by the reason of their condition Ready";
     count_by_reason(
         metrics,
@@ -148,7 +148,7 @@ fn register_keys(operator: Operator, caches: &Caches, options: &Options) -> Oper
     let builder = operator
         .listens(&keys, count_keys(&context.metrics))
         .controller(controller);
-    key::triggers::watch_inputs(caches.key_remainders.watch(builder), caches, keys)
+    key::triggers::watch_inputs(builder, caches, keys)
         .enabled_by(KEYS_FEATURE, true)
         .effects(effects)
         .status(key::CONTRACT)
@@ -161,7 +161,7 @@ fn register_buckets(operator: Operator, caches: &Caches, options: &Options) -> O
     let builder = add_bucket_controller(operator, caches, &rivals, &new_reservations, options);
     let builder = watch_retained(builder, caches);
     let queue = builder.queue();
-    watch_facts(watch_scheme(watch_aliases(builder, caches), caches), caches)
+    watch_facts(watch_aliases(builder, caches), caches)
         .enabled_by(FEATURE, options.buckets)
         .predicate(needs_reconcile)
         .listens(&caches.buckets, rivals.on_bucket(&queue))
@@ -216,7 +216,7 @@ fn add_bucket_controller(
 
 fn register_clusters(operator: Operator, caches: &Caches, options: &Options) -> Operator {
     let controller = ClusterController(Arc::new(caches.clone()));
-    let builder = caches.cluster_remainders.watch(operator.controller(controller));
+    let builder = operator.controller(controller);
     let on_target = on_target(&builder);
     let feature = if options.keys { KEYS_FEATURE } else { FEATURE };
     builder

@@ -16,7 +16,7 @@ use crate::{
         Grant,
         bucket::Bucket,
         grant_review::{GrantWarning, list_warnings},
-        remainder::warn_of_ignored,
+        ignored::warn_of_ignored,
     },
 };
 
@@ -46,7 +46,7 @@ impl Reviewed for Grant {
 
 impl Reviewed for Bucket {
     fn list_notes(&self) -> Vec<Note> {
-        Vec::from_iter(self.additions().ignored.as_deref().map(warn_of_ignored))
+        Vec::from_iter(self.extra.additions().ignored.as_deref().map(warn_of_ignored))
     }
 }
 

@@ -12,7 +12,6 @@ use reconcile_kit::{
     Children, Controller, Effects, ErrorClass, Object, Outcome, ReconcileError, Report, StatusField,
     status::condition::ConditionStatus,
 };
-use routewright_crds::GarageCluster;
 use routewright_fixtures::garage_objects::{self, blog_with, handle};
 use routewright_garage::facts::Bucket;
 use routewright_garage::{
@@ -26,7 +25,7 @@ use routewright_garage::{
         ClusterController, ClusterPlan, HANDLE_INTERVAL, HandlePhase, HandleReason, HandleSpec,
         HandleVerdict, TokenRef,
     },
-    facts::{Facts, FoundCluster, Grant, NotReady, Unseen, guards::Guards},
+    facts::{CachedCluster, Facts, FoundCluster, Grant, NotReady, Unseen, guards::Guards},
 };
 use serde_json::{Value, from_value, json};
 
@@ -686,7 +685,7 @@ fn an_error_keeps_the_phase_of_what_is_recorded_and_says_whose_fault_it_is() {
 
 // ---- handles --------------------------------------------------------------------------------------------------------
 
-fn typed(cluster: Value) -> GarageCluster {
+fn typed(cluster: Value) -> CachedCluster {
     from_value(cluster).unwrap()
 }
 

@@ -9,8 +9,8 @@ use super::{
 use crate::facts::{
     Bucket,
     caches::Caches,
+    ignored::note_ignored,
     reference::{name_of, namespace_of},
-    remainder::note_ignored,
 };
 
 /// Reconciles GarageBuckets with the buckets in Garage.
@@ -104,7 +104,7 @@ impl Controller for BucketController {
         let report = add_steps(note_obstacle(report, bucket, &self.caches, &self.rivals), bucket);
         note_ignored(
             add_generation(add_records(report, bucket, self.take_reservation(bucket)), bucket),
-            bucket.additions().ignored.as_deref(),
+            bucket.extra.additions().ignored.as_deref(),
         )
     }
 }

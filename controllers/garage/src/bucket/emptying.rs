@@ -4,7 +4,6 @@
 use std::{sync::Arc, time::Duration};
 
 use reconcile_kit::{OwnerPatch, PerObject, ReconcileError};
-use routewright_crds::GarageCluster;
 use tokio::time::Instant;
 
 use super::{
@@ -18,7 +17,9 @@ use super::{
 use crate::{
     admin::{AdminError, AdminErrorClass, BucketId, GarageAdmin},
     connect_only::{S3Address, admin_access::Access, follow, locate_s3},
-    facts::{Bucket, Facts as _, FoundCluster, NotReady, caches::Caches, reference::cluster_of},
+    facts::{
+        Bucket, CachedCluster, Facts as _, FoundCluster, NotReady, caches::Caches, reference::cluster_of,
+    },
     last_access::LastAccess,
 };
 
@@ -55,7 +56,7 @@ impl Emptier {
         }
     }
 
-    fn find_cluster(&self, bucket: &Bucket) -> Option<Arc<GarageCluster>> {
+    fn find_cluster(&self, bucket: &Bucket) -> Option<Arc<CachedCluster>> {
         let (namespace, name) = cluster_of(bucket);
         match self.caches.cluster(namespace, name) {
             Ok(FoundCluster::Found(cluster)) => Some(cluster),
@@ -65,7 +66,7 @@ impl Emptier {
 
     /// Remembers the S3 API, because the deletion of a namespace may remove the cluster first.
     pub(super) fn remember_api(&self, bucket: &Bucket, plan: &BucketPlan) {
-        if bucket.wants_emptying()
+        if bucket.extra.wants_emptying()
             && let BucketPlan::Work(work) = plan
             && let Some(cluster) = self.find_cluster(bucket)
         {

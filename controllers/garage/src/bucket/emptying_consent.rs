@@ -51,15 +51,15 @@ enum Obstacle {
 
 /// Whether the spec asks to empty a bucket that the object has.
 fn is_requested(bucket: &Bucket) -> bool {
-    bucket.wants_emptying() && !retains(bucket) && recorded_id(bucket).is_some()
+    bucket.extra.wants_emptying() && !retains(bucket) && recorded_id(bucket).is_some()
 }
 
 fn find_obstacle(bucket: &Bucket, caches: &Caches, rivals: &Rivals) -> Result<Option<Obstacle>, NotReady> {
-    Ok(if !bucket.is_creator() {
+    Ok(if !bucket.extra.is_creator() {
         Some(Obstacle::NotCreator)
     } else if non_empty(&bucket.spec.bucket_id).is_some() {
         Some(Obstacle::Pinned)
-    } else if let Some(slips) = &bucket.additions().retention_slips {
+    } else if let Some(slips) = &bucket.extra.additions().retention_slips {
         Some(Obstacle::Slip(slips.clone()))
     } else if !caches.guards().allows_emptying() {
         Some(Obstacle::NoConsent)

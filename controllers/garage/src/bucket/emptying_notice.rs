@@ -5,12 +5,11 @@ use std::{sync::Arc, time::Duration};
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::Resource as _;
 use reconcile_kit::{Note, events::EventSink};
-use routewright_crds::GarageCluster;
 
 use crate::{
     admin::BucketInfo,
     facts::{
-        Bucket,
+        Bucket, CachedCluster,
         reference::{name_of, namespace_of},
     },
 };
@@ -26,7 +25,7 @@ pub(super) struct Announcer {
 }
 
 impl Announcer {
-    pub(super) async fn announce(&self, bucket: &Bucket, cluster: Option<&GarageCluster>, info: &BucketInfo) {
+    pub(super) async fn announce(&self, bucket: &Bucket, cluster: Option<&CachedCluster>, info: &BucketInfo) {
         let (namespace, name) = (namespace_of(&bucket.metadata), name_of(&bucket.metadata));
         let message = format!(
             "GarageBucket {namespace}/{name} is deleted with spec.emptyOnDelete: in a minute, Routewright destroys {} objects and \
@@ -52,7 +51,7 @@ impl Announcer {
     fn find_lasting_subject(
         &self,
         namespace: &str,
-        cluster: Option<&GarageCluster>,
+        cluster: Option<&CachedCluster>,
     ) -> Option<ObjectReference> {
         if let Some(cluster) = cluster.filter(|cluster| namespace_of(&cluster.metadata) != namespace) {
             return Some(cluster.object_ref(&()));

@@ -74,13 +74,17 @@ impl MemoryOf<'_> {
     }
 
     pub(super) fn may_have_key(self) -> bool {
-        self.bucket.is_creator() && self.update(|memory| memory.key_since.is_some())
+        self.bucket.extra.is_creator() && self.update(|memory| memory.key_since.is_some())
     }
 }
 
 pub(super) fn is_marked(bucket: &Bucket) -> bool {
     bucket.annotations().contains_key(EMPTYING_ANNOTATION)
-        || bucket.additions().shown_records.contains_key(EMPTYING_ANNOTATION)
+        || bucket
+            .extra
+            .additions()
+            .shown_records
+            .contains_key(EMPTYING_ANNOTATION)
 }
 
 /// No GarageKey can have this name, because the name of each ends in a bracket.

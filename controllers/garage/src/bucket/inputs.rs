@@ -188,7 +188,7 @@ impl WantedBucket {
             web_root: web_root.map(str::to_owned),
             is_https: false,
             unsupported: Unsupported::of(spec),
-            wants_emptying: bucket.wants_emptying(),
+            wants_emptying: bucket.extra.wants_emptying(),
             deletion,
         }
     }

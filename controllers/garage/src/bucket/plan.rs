@@ -162,7 +162,7 @@ pub fn plan(bucket: &Bucket, facts: &dyn Facts, claimed_by: Option<String>) -> R
         Err(broken) => return not_ready(&broken.message),
     };
     let mut wanted = WantedBucket::of(bucket, find_web_root(&cluster).as_deref());
-    wanted.is_https = !deleting && wanted.website.is_some() && facts.serves_https(namespace, name)?;
+    wanted.is_https = !deleting && wanted.website.is_some() && cluster.extra.is_https;
     Ok(plan_work(target, wanted, known))
 }
 

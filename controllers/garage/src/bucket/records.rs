@@ -44,7 +44,7 @@ pub(super) fn list_lost(bucket: &Bucket) -> Records {
         return Records::new();
     }
     let mut lost = select_lost(bucket, &KEYS);
-    if bucket.is_creator() && !bucket.annotations().contains_key(RESERVATION_ANNOTATION) {
+    if bucket.extra.is_creator() && !bucket.annotations().contains_key(RESERVATION_ANNOTATION) {
         let meta = &bucket.metadata;
         let alias = reservation_alias(
             namespace_of(meta),
@@ -65,7 +65,7 @@ pub(super) fn list_lost(bucket: &Bucket) -> Records {
 }
 
 fn select_lost(bucket: &Bucket, keys: &[&'static str]) -> Records {
-    let copies = &bucket.additions().shown_records;
+    let copies = &bucket.extra.additions().shown_records;
     let absent = keys
         .iter()
         .filter(|key| !bucket.annotations().contains_key(**key));

@@ -24,7 +24,7 @@ pub(super) fn is_own_host(bucket: &Bucket, web_root: Option<&str>, host: &str) -
     let alias = name_wanted_alias(bucket);
     let exposure = bucket.spec.website_exposure.as_ref();
     let listed = exposure.and_then(|exposure| exposure.hostnames.as_deref());
-    let mut exposed = (listed.unwrap_or_default().iter()).chain(&bucket.additions().redirect_hostnames);
+    let mut exposed = (listed.unwrap_or_default().iter()).chain(&bucket.extra.additions().redirect_hostnames);
     exposed.any(|own| own == host)
         || web_root.is_some_and(|root| host == format!("{alias}.{}", root.trim_start_matches('.')))
 }

@@ -43,10 +43,10 @@ impl WantedRules {
             document_fault: website.and_then(|w| find_document_fault(w.error_document.as_deref()?)),
             lifecycle: read_lifecycle(bucket.spec.lifecycle.as_ref()),
             cors: read_cors(bucket.spec.cors.as_ref()),
-            routing: read_routing(bucket.additions().routing_rules.as_ref(), |host| {
+            routing: read_routing(bucket.extra.additions().routing_rules.as_ref(), |host| {
                 is_own_host(bucket, web_root, host)
             }),
-            fallback: read_fallback(bucket.additions().fallback_document.as_ref()),
+            fallback: read_fallback(bucket.extra.additions().fallback_document.as_ref()),
         }
     }
 

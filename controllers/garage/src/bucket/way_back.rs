@@ -1,10 +1,8 @@
 //! Tells the owner of a deleted website how to bring it back, and records the consent that a tenant needs for that.
 
-use std::sync::Arc;
-
 use kube::{
     Api, Client, Resource as _,
-    api::{Patch, PatchParams},
+    api::{ApiResource, DynamicObject, Patch, PatchParams},
 };
 use reconcile_kit::{ErrorClass, ReconcileError, Report};
 use routewright_crds::GarageCluster;
@@ -19,7 +17,6 @@ use crate::{
         Bucket,
         caches::Caches,
         reference::{cluster_of, name_of, namespace_of},
-        remainder::Remainder,
         retained::{RETAINED_SITES, RetainedSites},
     },
 };
@@ -43,8 +40,8 @@ pub(super) fn add_steps(mut report: Report, bucket: &Bucket) -> Report {
     };
     let is_outage =
         ready.reason == BlockReason::ClusterNotReady.as_str() || ready.reason == UNAVAILABLE_REASON;
-    let keeps_pages =
-        ready.reason == RefusalReason::BucketNotEmpty.as_str() || (is_outage && !bucket.wants_emptying());
+    let keeps_pages = ready.reason == RefusalReason::BucketNotEmpty.as_str()
+        || (is_outage && !bucket.extra.wants_emptying());
     if !keeps_pages {
         return report;
     }
@@ -99,12 +96,12 @@ impl Retentions {
     /// Returns whether the cluster has the entry. A cluster that cannot take it does not hold the deletion.
     async fn add_entry(&self, bucket: &Bucket, id: &str) -> Result<bool, ReconcileError> {
         let (own, (namespace, name)) = (namespace_of(&bucket.metadata), cluster_of(bucket));
-        let cluster = self.caches.cluster_remainders.0.store().get(namespace, name);
+        let cluster = self.caches.clusters.store().get(namespace, name);
         let (Some(cluster), Some(time)) = (cluster, &bucket.metadata.deletion_timestamp) else {
             return Ok(false);
         };
         match self
-            .patch(&cluster, cluster.retained.plan_addition(id, own, time.0))
+            .patch(&cluster, cluster.extra.retained.plan_addition(id, own, time.0))
             .await
         {
             Ok(sites) => Ok(sites.find_namespace(id) == Some(own)),
@@ -126,13 +123,13 @@ impl Retentions {
     /// Ends the claims of other namespaces on a bucket that this object is about to adopt.
     pub(super) async fn end_claims(&self, bucket: &Bucket, id: &BucketId) -> Result<(), ReconcileError> {
         let own = namespace_of(&bucket.metadata);
-        let clusters: Vec<Arc<Remainder<GarageCluster>>> =
-            self.caches.cluster_remainders.0.store().filter(|cluster| {
-                cluster
-                    .retained
-                    .find_namespace(id.as_str())
-                    .is_some_and(|namespace| namespace != own)
-            });
+        let clusters = self.caches.clusters.store().filter(|cluster| {
+            cluster
+                .extra
+                .retained
+                .find_namespace(id.as_str())
+                .is_some_and(|namespace| namespace != own)
+        });
         for cluster in clusters {
             if self.rivals.uses_garage_of(bucket, cluster.meta()) {
                 self.patch(&cluster, RetainedSites::plan_removal(id.as_str()))
@@ -144,17 +141,24 @@ impl Retentions {
 
     async fn patch(
         &self,
-        cluster: &Remainder<GarageCluster>,
+        cluster: &GarageCluster,
         entries: Map<String, Value>,
     ) -> Result<RetainedSites, ReconcileError> {
         let (namespace, name) = (namespace_of(cluster.meta()), name_of(cluster.meta()));
-        let api: Api<Remainder<GarageCluster>> = Api::namespaced(self.client.clone(), namespace);
+        // Untyped, because the spec in the answer may no longer fit its type.
+        let api: Api<DynamicObject> = Api::namespaced_with(
+            self.client.clone(),
+            namespace,
+            &ApiResource::erase::<GarageCluster>(&()),
+        );
         let patch = Patch::Merge(json!({"status": {RETAINED_SITES: entries}}));
         let answer = api
             .patch_status(name, &PatchParams::apply(CONTRACT.manager), &patch)
             .await;
-        answer.map(|cluster| cluster.retained).map_err(|error| {
-            ReconcileError::from_kube(&format!("patch GarageCluster {namespace}/{name}"), &error)
-        })
+        answer
+            .map(|cluster| RetainedSites::read(cluster.data.get("status").unwrap_or_default()))
+            .map_err(|error| {
+                ReconcileError::from_kube(&format!("patch GarageCluster {namespace}/{name}"), &error)
+            })
     }
 }

@@ -6,7 +6,7 @@ use kube::ResourceExt as _;
 use routewright_crds::{ClusterReference, GarageCluster};
 
 use super::{HandleReason, HandleSpec, HandleVerdict};
-use crate::facts::{FoundCluster, NotReady};
+use crate::facts::{CachedCluster, FoundCluster, NotReady};
 
 /// The longest chain of references.
 const MAX_HOPS: usize = 8;
@@ -15,7 +15,7 @@ const MAX_HOPS: usize = 8;
 #[derive(Clone, Debug, PartialEq)]
 pub struct Followed {
     /// The cluster whose spec holds address and token.
-    pub cluster: Arc<GarageCluster>,
+    pub cluster: Arc<CachedCluster>,
     /// The start of messages about that cluster; empty when no reference was followed.
     pub prefix: String,
 }
@@ -26,7 +26,7 @@ pub struct Followed {
 /// # Errors
 /// The outer error: a cache is not synced. The inner error: a reference is broken.
 pub fn follow(
-    cluster: &Arc<GarageCluster>,
+    cluster: &Arc<CachedCluster>,
     find: &dyn Fn(&str, &str) -> Result<FoundCluster, NotReady>,
 ) -> Result<Result<Followed, HandleVerdict>, NotReady> {
     let mut at = Arc::clone(cluster);
@@ -100,7 +100,7 @@ mod tests {
     use super::*;
     use serde_json::{Value, json};
 
-    fn cluster(name: &str, spec: Value) -> Arc<GarageCluster> {
+    fn cluster(name: &str, spec: Value) -> Arc<CachedCluster> {
         let object = json!({
             "apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster",
             "metadata": { "name": name, "namespace": "team" }, "spec": spec,
@@ -113,7 +113,7 @@ mod tests {
     }
 
     /// From the first of these clusters on, among all of them.
-    fn walk(clusters: &[Arc<GarageCluster>]) -> Result<(String, String), (HandleReason, String)> {
+    fn walk(clusters: &[Arc<CachedCluster>]) -> Result<(String, String), (HandleReason, String)> {
         let find = |namespace: &str, name: &str| {
             assert_eq!(namespace, "team");
             let found = clusters.iter().find(|c| c.name_any() == name);

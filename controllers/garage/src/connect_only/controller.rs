@@ -22,7 +22,7 @@ use super::{
 };
 use crate::{
     admin::AdminErrorClass,
-    facts::{Facts, cluster::phase},
+    facts::{CachedCluster, Facts, cluster::phase, ignored::note_ignored},
 };
 
 /// The parts of a handle's status that this controller owns.
@@ -54,13 +54,13 @@ pub enum ClusterPlan {
 pub struct ClusterController(pub Arc<dyn Facts>);
 
 impl Controller for ClusterController {
-    type Object = GarageCluster;
+    type Object = CachedCluster;
     type Plan = ClusterPlan;
     /// `None` for [`ClusterPlan::NotOurs`].
     type Done = Option<HandleVerdict>;
     const NAME: &'static str = "garage-cluster";
 
-    async fn plan(&self, request: &Request<GarageCluster>) -> Result<Plan<ClusterPlan>, ReconcileError> {
+    async fn plan(&self, request: &Request<CachedCluster>) -> Result<Plan<ClusterPlan>, ReconcileError> {
         let cluster = &request.object;
         let is_foreign = cluster.finalizers().iter().any(|name| name == FOREIGN_FINALIZER);
         if HandleSpec::of(cluster).is_none() || is_foreign || cluster.metadata.deletion_timestamp.is_some() {
@@ -71,8 +71,8 @@ impl Controller for ClusterController {
         Ok(Plan::new(plan))
     }
 
-    fn report(&self, cluster: &GarageCluster, end: End<'_, Self>) -> Report {
-        self.0.amend_cluster_report(cluster, report_probe(cluster, end))
+    fn report(&self, cluster: &CachedCluster, end: End<'_, Self>) -> Report {
+        note_ignored(report_probe(cluster, end), cluster.extra.ignored.as_deref())
     }
 }
 
@@ -148,7 +148,7 @@ impl Effects<ClusterController> for Probe {
 
     async fn perform(
         &self,
-        _: &Request<GarageCluster>,
+        _: &Request<CachedCluster>,
         plan: &ClusterPlan,
         _: &OwnerPatch,
     ) -> Result<Option<HandleVerdict>, ReconcileError> {
@@ -167,7 +167,7 @@ impl Effects<ClusterController> for Probe {
 
     async fn undo(
         &self,
-        _: &Request<GarageCluster>,
+        _: &Request<CachedCluster>,
         _: &ClusterPlan,
         _: &OwnerPatch,
     ) -> Result<Undone<Option<HandleVerdict>>, ReconcileError> {
@@ -176,7 +176,7 @@ impl Effects<ClusterController> for Probe {
 }
 
 /// Requeues the handles that refer to a changed cluster. Their own changes then requeue the next link of a chain.
-pub(crate) fn on_target(builder: &ControllerBuilder<ClusterController>) -> Listener<GarageCluster> {
+pub(crate) fn on_target(builder: &ControllerBuilder<ClusterController>) -> Listener<CachedCluster> {
     builder.enqueue_affected(
         |old, new| old.spec == new.spec && phase(old) == phase(new),
         |target, handle| {

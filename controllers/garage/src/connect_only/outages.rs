@@ -7,13 +7,13 @@ use reconcile_kit::{
     cache::{Change, Listener},
     metrics::Metrics,
 };
-use routewright_crds::GarageCluster;
 
 use super::{HANDLE_INTERVAL, HandleReason};
+use crate::facts::CachedCluster;
 
 type OutageLabels = [(&'static str, String); 3];
 
-fn label_outage(cluster: &GarageCluster) -> Option<OutageLabels> {
+fn label_outage(cluster: &CachedCluster) -> Option<OutageLabels> {
     let reason = HandleReason::AdminAPIUnreachable.as_str();
     let ready = cluster.conditions().iter().find(|one| one.type_ == "Ready")?;
     // A cluster that has failed since its first probe has served nothing yet: its Garage may be starting.
@@ -28,7 +28,7 @@ fn label_outage(cluster: &GarageCluster) -> Option<OutageLabels> {
 }
 
 /// Registers the gauge.
-pub(crate) fn follow_outages(metrics: &Metrics) -> Listener<GarageCluster> {
+pub(crate) fn follow_outages(metrics: &Metrics) -> Listener<CachedCluster> {
     let gauge = Family::<OutageLabels, Gauge>::default();
     let help = "1 for each GarageCluster whose Garage does not answer";
     metrics.register(|r| r.register("garage_cluster_unreachable", help, gauge.clone()));

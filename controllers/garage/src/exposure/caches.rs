@@ -106,9 +106,9 @@ pub(super) fn status_matters(old: &Bucket, new: &Bucket) -> bool {
             status.and_then(|status| status.global_alias.as_ref()),
             status.and_then(|status| status.website_exposure.as_ref()),
             find_condition(bucket),
-            bucket.public_url(),
-            &bucket.additions().shown_redirects,
-            &bucket.additions().proven_class,
+            bucket.extra.public_url(),
+            &bucket.extra.additions().shown_redirects,
+            &bucket.extra.additions().proven_class,
         )
     }
     read_fields(old) != read_fields(new)

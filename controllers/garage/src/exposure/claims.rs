@@ -84,7 +84,7 @@ impl HostClaim {
 fn asks_for(bucket: &Bucket, hostname: &str) -> bool {
     bucket.spec.website_exposure.as_ref().is_some_and(|exposure| {
         let listed = exposure.hostnames.as_deref().unwrap_or_default();
-        let mut named = listed.iter().chain(&bucket.additions().redirect_hostnames);
+        let mut named = listed.iter().chain(&bucket.extra.additions().redirect_hostnames);
         named.any(|one| one == hostname)
             || (listed.is_empty() && may_mean(hostname, name_wanted_alias(bucket)))
     })

@@ -28,7 +28,7 @@ const QUOTE_LIMIT: usize = 600;
 
 /// Returns the filters of the spec, with the API server's defaults.
 pub(super) fn resolve_filters(bucket: &Bucket, guards: &Guards) -> Result<Vec<SiteFilter>, Blocked> {
-    let Some(open) = &bucket.additions().filters else {
+    let Some(open) = &bucket.extra.additions().filters else {
         return Ok(Vec::new());
     };
     let mut filters: Vec<SiteFilter> = serde_path_to_error::deserialize(Value::from(open.clone()))
@@ -107,7 +107,7 @@ pub(super) fn check_field_kept(bucket: &Bucket, live: Option<&Child>) -> Result<
     let was_private = is_marked(bucket, PRIVATE_ANNOTATION) || live.and_then(Child::fenced_by).is_some();
     let has_route =
         (bucket.spec.website_exposure.as_ref()).is_some_and(|exposure| exposure.gateway.is_some());
-    if bucket.additions().filters.is_some() || !was_private || !has_route {
+    if bucket.extra.additions().filters.is_some() || !was_private || !has_route {
         return Ok(());
     }
     let reason = format!(

@@ -50,7 +50,7 @@ fn blame_class(
     let ClassState::Missing(wanted) = class else {
         return None;
     };
-    let proven = bucket.additions().proven_class.as_ref();
+    let proven = bucket.extra.additions().proven_class.as_ref();
     let is_served = ClassState::of(Some(live), None, classes) == ClassState::Fine
         || proven.is_some_and(|proven| *proven != wanted);
     let reason = format!(

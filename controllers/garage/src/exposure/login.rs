@@ -67,7 +67,7 @@ pub(super) fn check_login_kept(
     child: &ChildRef<'_>,
     facts: &dyn ExposureFacts,
 ) -> Result<(), Blocked> {
-    let (field, reason) = match bucket.additions().private {
+    let (field, reason) = match bucket.extra.additions().private {
         None if needs_login(bucket) || has_private_child(child, facts) => (
             "spec.websiteExposure.private",
             "is not set, and the website was behind a login: restore the field, or write private: false to open the website",

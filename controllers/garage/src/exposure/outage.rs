@@ -79,7 +79,7 @@ fn observe_children(
     is_spec_seen: bool,
     facts: &dyn ExposureFacts,
 ) -> Result<Report, String> {
-    let (kind, additions) = (child.kind, bucket.additions());
+    let (kind, additions) = (child.kind, bucket.extra.additions());
     let live = child
         .find_owned(facts)
         .ok_or_else(|| format!("{child} does not exist"))?;
@@ -133,7 +133,7 @@ fn describe_live(kind: ExposureKind, live: &Child, bucket: &Bucket) -> Option<Re
                 ..RouteSettings::default()
             }),
         },
-        url: bucket.public_url().unwrap_or_default().to_owned(),
+        url: bucket.extra.public_url().unwrap_or_default().to_owned(),
         redirects: Vec::new(),
     })
 }

@@ -138,7 +138,7 @@ fn look_up_and_resolve(
         false => None,
     };
     let found = match &cluster {
-        FoundCluster::Found(found) => Some(found.as_ref()),
+        FoundCluster::Found(found) => Some(&***found),
         _ => None,
     };
     let inputs = Inputs {
@@ -225,7 +225,7 @@ fn plan_exposed(
             ExposureKind::Ingress => facts.ingress_classes(),
             ExposureKind::HttpRoute => IngressClasses::default(),
         },
-        proven_class: bucket.additions().proven_class.clone(),
+        proven_class: bucket.extra.additions().proven_class.clone(),
         dead_end: find_dead_end(&resolved.backend, bucket, facts.garage()),
         shared,
         resolved: Box::new(resolved),

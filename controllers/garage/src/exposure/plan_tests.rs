@@ -11,7 +11,6 @@ use reconcile_kit::{
     children::state::SettledChild,
     layers::{plan::PlanService, requirements::RequirementsLayer},
 };
-use routewright_crds::GarageCluster;
 use serde_json::{Value, from_value, json};
 use tower::{ServiceBuilder, ServiceExt};
 
@@ -19,7 +18,7 @@ use super::*;
 use crate::facts::Facts;
 use crate::{
     exposure::{condition, controllers::*, hostname, status},
-    facts::{FoundCluster, Grant, cluster},
+    facts::{CachedCluster, FoundCluster, Grant, cluster},
 };
 
 fn report_verdict(
@@ -102,7 +101,7 @@ impl ExposureFacts for World {
     }
 }
 
-fn cluster_object(namespace: &str, spec: Value, phase: &str) -> GarageCluster {
+fn cluster_object(namespace: &str, spec: Value, phase: &str) -> CachedCluster {
     from_value(json!({
         "apiVersion": "garage.rajsingh.info/v1beta2", "kind": "GarageCluster",
         "metadata": { "name": "garage", "namespace": namespace },

@@ -28,7 +28,7 @@ pub(super) fn add_redirects(
     guards: &Guards,
     limit: &NamespaceLimit,
 ) -> Result<Resolved, Blocked> {
-    let additions = bucket.additions();
+    let additions = bucket.extra.additions();
     let is_https = match (additions.scheme.as_deref(), &resolved.via) {
         _ if additions.https_redirect.is_some() => true,
         (Some(scheme), _) => scheme == "https",
@@ -90,7 +90,7 @@ pub(super) fn add_redirects(
 }
 
 fn resolve_status_code(bucket: &Bucket) -> Result<i32, Blocked> {
-    let code = bucket.additions().redirect_status_code.unwrap_or(301);
+    let code = bucket.extra.additions().redirect_status_code.unwrap_or(301);
     if STATUS_CODES.contains(&code) {
         return Ok(code);
     }
@@ -108,7 +108,7 @@ fn check_hostnames(
     guards: &Guards,
     limit: &NamespaceLimit,
 ) -> Result<(), Blocked> {
-    let listed = &bucket.additions().redirect_hostnames;
+    let listed = &bucket.extra.additions().redirect_hostnames;
     if !listed.is_empty() && matches!(resolved.via, Via::Ingress(_)) {
         let reason = "is not possible with an Ingress, which has no standard way to redirect: remove the field, or use \
                       spec.websiteExposure.gateway";
@@ -135,10 +135,10 @@ fn check_hostnames(
 
 /// Returns the listeners for plain HTTP. The website must not attach to one of them, or either route could win there.
 fn resolve_plain_parents(bucket: &Bucket, secure: &[Parent]) -> Result<Vec<Parent>, Blocked> {
-    let Some(redirect) = &bucket.additions().https_redirect else {
+    let Some(redirect) = &bucket.extra.additions().https_redirect else {
         return Ok(Vec::new());
     };
-    if bucket.additions().scheme.as_deref() == Some("http") {
+    if bucket.extra.additions().scheme.as_deref() == Some("http") {
         let reason = "is http, but gateway.httpsRedirect leads to HTTPS: remove one of them";
         return Err(blame_bucket(
             bucket,

@@ -16,7 +16,7 @@ fn resolve(inputs: &Inputs<'_>) -> Result<Resolved, Blocked> {
 }
 
 fn found(cluster: &GarageCluster) -> FoundCluster {
-    FoundCluster::Found(cluster.clone().into())
+    FoundCluster::Found(std::sync::Arc::new(cluster.clone().into()))
 }
 
 impl Resolved {

@@ -115,7 +115,11 @@ impl HostnameIndex {
 fn read_exposed_hostnames(bucket: &Bucket) -> Vec<String> {
     let status = bucket.status.as_ref();
     let served = status.and_then(|status| status.website_exposure.as_ref()?.hostnames.as_deref());
-    [served.unwrap_or_default(), &bucket.additions().shown_redirects].concat()
+    [
+        served.unwrap_or_default(),
+        &bucket.extra.additions().shown_redirects,
+    ]
+    .concat()
 }
 
 /// The index of a process, shared by both controllers.

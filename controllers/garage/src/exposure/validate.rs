@@ -336,7 +336,7 @@ pub(super) fn blame_hostname_list(
 
 /// Fails while the spec has an unknown field that may be meant to protect the website.
 pub(super) fn check_slips(bucket: &Bucket) -> Result<(), Blocked> {
-    let Some(slips) = &bucket.additions().protection_slips else {
+    let Some(slips) = &bucket.extra.additions().protection_slips else {
         return Ok(());
     };
     let reason = format!(

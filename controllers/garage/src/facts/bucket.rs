@@ -1,23 +1,14 @@
 //! A GarageBucket as the controllers cache it: the released type, and the fields that only the schema has.
 
-use std::{
-    borrow::Cow,
-    collections::BTreeMap,
-    ops::{Deref, DerefMut},
-    sync::LazyLock,
-};
+use std::{collections::BTreeMap, sync::LazyLock};
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
-use kube::{
-    Resource,
-    core::{NamespaceResourceScope, ObjectMeta},
-};
-use reconcile_kit::Object;
+use kube::core::ObjectMeta;
+use reconcile_kit::Object as _;
 use routewright_crds::{
     GarageBucket, Open,
+    extended::{Extended, Extra, decode_part},
     site::{ExposureAdditions, ExposureStatusAdditions, GatewayAdditions, HttpsRedirect, StatusAdditions},
 };
-use serde::{Deserialize, Deserializer, de::DeserializeOwned};
 use serde_json::Value;
 
 use super::{
@@ -33,9 +24,11 @@ pub(crate) const RECORDS: &str = "records";
 pub(crate) const CREATION_RECORD: &str = "creationRecord";
 
 /// A GarageBucket with all fields that Routewright reads.
+pub type Bucket = Extended<GarageBucket, BucketExtra>;
+
+/// The parts of a bucket that [`GarageBucket`] drops.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Bucket {
-    typed: GarageBucket,
+pub struct BucketExtra {
     /// Boxed, because most buckets have none.
     additions: Option<Box<Additions>>,
     /// `status.websiteExposure.url`
@@ -44,7 +37,7 @@ pub struct Bucket {
     is_creator: bool,
 }
 
-/// The parts of a bucket that [`GarageBucket`] drops.
+/// The rare parts of [`BucketExtra`].
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Additions {
     /// `spec.website.routingRules`, not yet validated.
@@ -77,7 +70,7 @@ pub(crate) struct Additions {
     pub retention_slips: Option<String>,
 }
 
-impl Bucket {
+impl BucketExtra {
     pub(crate) fn additions(&self) -> &Additions {
         static NONE: LazyLock<Additions> = LazyLock::new(Additions::default);
         self.additions.as_deref().unwrap_or(&NONE)
@@ -97,9 +90,10 @@ impl Bucket {
     pub(crate) fn is_creator(&self) -> bool {
         self.is_creator
     }
+}
 
-    fn decode(object: &Value) -> Result<Self, String> {
-        let typed: GarageBucket = decode_part(object, "")?;
+impl Extra<GarageBucket> for BucketExtra {
+    fn read(object: &Value, typed: &mut GarageBucket) -> Result<Self, String> {
         let exposure: ExposureAdditions = decode_part(object, "/spec/websiteExposure")?;
         let gateway: GatewayAdditions = decode_part(object, "/spec/websiteExposure/gateway")?;
         // Another operator's CRD may let these have another type.
@@ -114,7 +108,7 @@ impl Bucket {
                 .map(Open::from)
         };
         let is_foreign = has_foreign_finalizer(&typed.metadata);
-        let spec = object.get("spec").filter(|_| !is_foreign);
+        let own = (!is_foreign).then_some(object);
         let additions = Additions {
             routing_rules: carry("/spec/website/routingRules"),
             fallback_document: carry("/spec/website/fallbackDocument"),
@@ -127,107 +121,24 @@ impl Bucket {
             proven_class: shown.proven_class,
             shown_records: status.records.unwrap_or_default(),
             shown_redirects: shown.redirect_hostnames.unwrap_or_default(),
-            ignored: spec.and_then(|_| describe_ignored(object)),
+            ignored: own.and_then(describe_ignored),
             protection_slips: describe_protection_slips(object, is_foreign),
-            retention_slips: spec.and_then(|_| describe_retention_slips(object)),
+            retention_slips: own.and_then(describe_retention_slips),
         };
         Ok(Self {
-            wants_emptying: spec.and_then(|spec| spec.get("emptyOnDelete")?.as_bool()) == Some(true),
+            wants_emptying: own.and_then(|own| own.pointer("/spec/emptyOnDelete")?.as_bool()) == Some(true),
             is_creator: check_creation_record(object, &typed.metadata) == Some(true),
-            typed,
             additions: (additions != Additions::default()).then(|| Box::new(additions)),
             url: shown.url.map(String::into_boxed_str),
         })
     }
-}
 
-fn check_creation_record(object: &Value, metadata: &ObjectMeta) -> Option<bool> {
-    let status = object.get("status")?;
-    let (uid, id) = status.get(CREATION_RECORD)?.as_str()?.split_once('/')?;
-    Some(metadata.uid.as_deref()? == uid && status.get("bucketId")? == id)
-}
-
-/// Reads the object at a JSON pointer. An error names the field.
-pub(super) fn decode_part<T: DeserializeOwned + Default>(object: &Value, pointer: &str) -> Result<T, String> {
-    let Some(part) = object.pointer(pointer).filter(|part| !part.is_null()) else {
-        return Ok(T::default());
-    };
-    // The second, slower attempt finds the path.
-    T::deserialize(part)
-        .or_else(|_| serde_path_to_error::deserialize(part))
-        .map_err(|error| {
-            let path = format!("{}.{error}", pointer.replace('/', "."));
-            path.trim_start_matches('.').to_owned()
-        })
-}
-
-impl<'de> Deserialize<'de> for Bucket {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        Self::decode(&Value::deserialize(deserializer)?).map_err(serde::de::Error::custom)
-    }
-}
-
-impl From<GarageBucket> for Bucket {
-    fn from(typed: GarageBucket) -> Self {
-        Self {
-            typed,
-            ..Self::default()
-        }
-    }
-}
-
-impl Deref for Bucket {
-    type Target = GarageBucket;
-
-    fn deref(&self) -> &GarageBucket {
-        &self.typed
-    }
-}
-
-impl DerefMut for Bucket {
-    fn deref_mut(&mut self) -> &mut GarageBucket {
-        &mut self.typed
-    }
-}
-
-impl Resource for Bucket {
-    type DynamicType = ();
-    type Scope = NamespaceResourceScope;
-
-    fn kind((): &()) -> Cow<'_, str> {
-        GarageBucket::kind(&())
-    }
-    fn group((): &()) -> Cow<'_, str> {
-        GarageBucket::group(&())
-    }
-    fn version((): &()) -> Cow<'_, str> {
-        GarageBucket::version(&())
-    }
-    fn api_version((): &()) -> Cow<'_, str> {
-        GarageBucket::api_version(&())
-    }
-    fn plural((): &()) -> Cow<'_, str> {
-        GarageBucket::plural(&())
-    }
-    fn meta(&self) -> &ObjectMeta {
-        &self.typed.metadata
-    }
-    fn meta_mut(&mut self) -> &mut ObjectMeta {
-        &mut self.typed.metadata
-    }
-}
-
-impl Object for Bucket {
-    fn conditions(&self) -> &[Condition] {
-        self.typed.conditions()
-    }
-
-    fn status_field(&self, field: &str) -> Option<Value> {
+    fn status_field(&self, typed: &GarageBucket, field: &str) -> Option<Value> {
         if field == RECORDS {
             let shown = &self.additions().shown_records;
             return (!shown.is_empty()).then(|| serde_json::json!(shown));
         }
-        let value = self.typed.status_field(field)?;
+        let value = typed.status_field(field)?;
         Some(match field {
             "websiteExposure" => {
                 let Additions {
@@ -240,6 +151,12 @@ impl Object for Bucket {
             _ => value,
         })
     }
+}
+
+fn check_creation_record(object: &Value, metadata: &ObjectMeta) -> Option<bool> {
+    let status = object.get("status")?;
+    let (uid, id) = status.get(CREATION_RECORD)?.as_str()?.split_once('/')?;
+    Some(metadata.uid.as_deref()? == uid && status.get("bucketId")? == id)
 }
 
 /// Completes a `status.websiteExposure` with the fields that its type lacks.

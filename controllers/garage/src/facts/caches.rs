@@ -7,22 +7,20 @@ use k8s_openapi::{
 };
 use kube::{ResourceExt, core::PartialObjectMeta};
 use reconcile_kit::{
-    ApiKind, Context, Report,
+    ApiKind, Context,
     cache::{
         ApiState, Coverage, Found, Handle, Problem, Scope, Selector, Undecodable, presence::PresenceSnapshot,
     },
 };
-use routewright_crds::{GROUP, GarageBucket, GarageCluster};
+use routewright_crds::{GROUP, GarageBucket};
 
 use super::{
-    Bucket, Grant,
+    Bucket, CachedCluster, Grant,
     grant::has_selector,
     guards::Guards,
     hostname_labels::NamespaceLimit,
-    key::CachedKey,
     lookup::{Facts, FoundCluster, NotReady, Unseen},
     reference::{cluster_of, namespace_of},
-    remainder::{EVERY_NAME, Remainders},
     service::{CachedService, FoundService},
 };
 
@@ -35,6 +33,8 @@ pub(crate) const GRANTS: ApiKind =
     ApiKind::new(GROUP, "v1beta1", "GarageReferenceGrant", "garagereferencegrants");
 /// `GarageKey.garage.rajsingh.info/v1beta1`
 pub(crate) const KEYS: ApiKind = ApiKind::new(GROUP, "v1beta1", "GarageKey", "garagekeys");
+/// Selects every object, since no name is `-`. It tells our watch of Services from Tyk's in metrics and logs.
+const EVERY_NAME: &str = "metadata.name!=-";
 /// Name of the CRD of GarageCluster.
 const CLUSTER_CRD: &str = "garageclusters.garage.rajsingh.info";
 /// Name of the CRD of GarageBucket.
@@ -46,13 +46,11 @@ pub struct Caches {
     /// The reconciled kind.
     pub buckets: Handle<Bucket>,
     /// Their clusters.
-    pub clusters: Handle<GarageCluster>,
+    pub clusters: Handle<CachedCluster>,
     /// Consent across namespaces.
     pub grants: Handle<Grant>,
     /// Labels of namespaces; runs only while a grant or the guard of hostnames needs them.
     pub namespaces: Handle<PartialObjectMeta<Namespace>>,
-    pub(crate) cluster_remainders: Remainders<GarageCluster>,
-    pub(crate) key_remainders: Remainders<CachedKey>,
     /// Runs only for exposure and keys. The controllers for Tyk have a watch of their own.
     pub(crate) services: Handle<CachedService>,
     cluster_domain: Arc<str>,
@@ -74,8 +72,6 @@ impl Caches {
             clusters: context.cache(),
             grants: context.cache(),
             namespaces: context.hub.metadata(&Scope::All, &Selector::default()),
-            cluster_remainders: Remainders::new(context),
-            key_remainders: Remainders::new(context),
             services: context.hub.typed(context.scope(), &Selector::fields(EVERY_NAME)),
             cluster_domain: cluster_domain.into(),
             guards: Arc::default(),
@@ -147,24 +143,12 @@ impl Facts for Caches {
         matches!(self.cluster_crd.find_cluster(CLUSTER_CRD), Found::Absent)
     }
 
-    fn serves_https(&self, namespace: &str, name: &str) -> Result<bool, NotReady> {
-        match self.cluster_remainders.0.find(namespace, name).or_last() {
-            Found::Present(remainder) => Ok(remainder.is_https),
-            // The caller has found the cluster, so this cache lags.
-            _ => Err(NotReady(CLUSTERS.kind)),
-        }
-    }
-
     fn has_retained(&self, bucket: &GarageBucket, id: &str) -> bool {
         let (namespace, name) = cluster_of(bucket);
-        let cluster = self.cluster_remainders.0.store().get(namespace, name);
+        let cluster = self.clusters.store().get(namespace, name);
         cluster.is_some_and(|cluster| {
-            cluster.retained.find_namespace(id) == Some(namespace_of(&bucket.metadata))
+            cluster.extra.retained.find_namespace(id) == Some(namespace_of(&bucket.metadata))
         })
-    }
-
-    fn amend_cluster_report(&self, cluster: &GarageCluster, report: Report) -> Report {
-        self.cluster_remainders.amend_report(cluster, report)
     }
 
     fn grants(&self, namespace: &str) -> Result<Vec<Arc<Grant>>, NotReady> {

@@ -3,11 +3,11 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use reconcile_kit::{ErrorClass, ReconcileError, Report};
+use reconcile_kit::{ErrorClass, ReconcileError};
 use routewright_crds::{GarageBucket, GarageCluster};
 
 use super::{
-    Grant,
+    CachedCluster, Grant,
     cluster::{Unavailable, check_available, phase},
     guards::{Guards, UNLIMITED},
     hostname_labels::NamespaceLimit,
@@ -23,17 +23,9 @@ pub trait Facts: Send + Sync + 'static {
     fn clusters_are_gone(&self) -> bool {
         false
     }
-    /// Whether the cluster's `spec.webApi.scheme` is `https`.
-    fn serves_https(&self, _namespace: &str, _name: &str) -> Result<bool, NotReady> {
-        Ok(false)
-    }
     /// Whether the object's cluster records that the object's namespace has retained the bucket with this id.
     fn has_retained(&self, _: &GarageBucket, _id: &str) -> bool {
         false
-    }
-    /// Adds the ignored fields of a cluster to its report.
-    fn amend_cluster_report(&self, _: &GarageCluster, report: Report) -> Report {
-        report
     }
     /// All grants of a namespace that can be seen.
     fn grants(&self, namespace: &str) -> Result<Vec<Arc<Grant>>, NotReady>;
@@ -84,7 +76,7 @@ pub enum FoundCluster {
     /// It may exist, and cannot be seen.
     Unseen(Unseen),
     /// The cluster exists.
-    Found(Arc<GarageCluster>),
+    Found(Arc<CachedCluster>),
 }
 
 impl FoundCluster {

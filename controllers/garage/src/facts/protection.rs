@@ -17,7 +17,7 @@ pub(crate) fn is_extension(filter: &Value) -> bool {
 
 /// Counts the ExtensionRefs of the spec. Returns `None` if it lacks the field `filters`.
 pub(crate) fn count_extensions(bucket: &Bucket) -> Option<usize> {
-    let filters = Value::from(bucket.additions().filters.clone()?);
+    let filters = Value::from(bucket.extra.additions().filters.clone()?);
     Some(
         filters
             .as_array()
@@ -30,12 +30,12 @@ pub(crate) fn count_extensions(bucket: &Bucket) -> Option<usize> {
 
 /// The copy in the status counts too, because exposure may see a replaced object before the annotation is back.
 pub(crate) fn is_marked(bucket: &Bucket, mark: &str) -> bool {
-    bucket.annotations().contains_key(mark) || bucket.additions().shown_records.contains_key(mark)
+    bucket.annotations().contains_key(mark) || bucket.extra.additions().shown_records.contains_key(mark)
 }
 
 /// Whether the website belongs behind a login. Only `private: false` ends that.
 pub(crate) fn needs_login(bucket: &Bucket) -> bool {
-    let private = bucket.additions().private;
+    let private = bucket.extra.additions().private;
     private.unwrap_or_else(|| is_marked(bucket, LOGIN_ANNOTATION))
 }
 

@@ -27,7 +27,7 @@ fn read_namespace(entry: &str) -> &str {
 }
 
 impl RetainedSites {
-    pub(super) fn read(status: &Value) -> Self {
+    pub(crate) fn read(status: &Value) -> Self {
         let entries = status
             .get(RETAINED_SITES)
             .and_then(|field| BTreeMap::deserialize(field).ok());

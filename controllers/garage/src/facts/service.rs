@@ -1,16 +1,12 @@
 //! A Service as the controllers cache it, and the Services that the URLs of a GarageCluster name. Looks nothing up.
 
 use std::{
-    borrow::Cow,
     hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher},
     sync::Arc,
 };
 
 use k8s_openapi::{api::core::v1::Service, apimachinery::pkg::util::intstr::IntOrString};
-use kube::{
-    Resource,
-    core::{NamespaceResourceScope, ObjectMeta},
-};
+use kube::{Resource, core::ObjectMeta};
 use routewright_crds::GarageCluster;
 use serde::Deserialize;
 
@@ -40,7 +36,8 @@ impl FoundService {
 }
 
 /// The identity and the shape of a Service. The cache holds every Service, so it keeps nothing else.
-#[derive(Clone, Debug, Deserialize)]
+#[derive(Clone, Debug, Deserialize, Resource)]
+#[resource(inherit = Service)]
 #[serde(from = "Service")]
 pub struct CachedService {
     metadata: ObjectMeta,
@@ -102,30 +99,6 @@ impl From<Service> for CachedService {
                 is_external_name: spec.type_.as_deref() == Some("ExternalName"),
             },
         }
-    }
-}
-
-impl Resource for CachedService {
-    type DynamicType = ();
-    type Scope = NamespaceResourceScope;
-
-    fn kind((): &()) -> Cow<'_, str> {
-        Service::kind(&())
-    }
-    fn group((): &()) -> Cow<'_, str> {
-        Service::group(&())
-    }
-    fn version((): &()) -> Cow<'_, str> {
-        Service::version(&())
-    }
-    fn plural((): &()) -> Cow<'_, str> {
-        Service::plural(&())
-    }
-    fn meta(&self) -> &ObjectMeta {
-        &self.metadata
-    }
-    fn meta_mut(&mut self) -> &mut ObjectMeta {
-        &mut self.metadata
     }
 }
 

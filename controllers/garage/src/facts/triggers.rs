@@ -12,10 +12,9 @@ use reconcile_kit::{
 use routewright_crds::{GarageBucket, GarageCluster};
 
 use super::{
-    Bucket, Facts as _, Grant,
+    Bucket, CachedCluster, Facts as _, Grant,
     caches::Caches,
     reference::{cluster_of, name_of, namespace_of},
-    remainder::Remainder,
     service::{CachedService, is_service_of},
 };
 
@@ -48,24 +47,12 @@ pub(crate) fn watch_facts<C: Controller<Object = Bucket>>(
         .listens(&caches.namespaces, Box::new(on_namespace))
 }
 
-/// Lets a controller of buckets follow `spec.webApi.scheme` of their clusters.
-pub(crate) fn watch_scheme<C: Controller<Object = Bucket>>(
-    builder: ControllerBuilder<C>,
-    caches: &Caches,
-) -> ControllerBuilder<C> {
-    let on_scheme = builder.enqueue_affected(
-        |old: &Remainder<GarageCluster>, new| old.is_https == new.is_https,
-        |cluster, bucket| cluster_of(bucket) == (namespace_of(cluster.meta()), name_of(cluster.meta())),
-    );
-    builder.watches_cache(&caches.cluster_remainders.0, on_scheme)
-}
-
 /// A Service that has appeared, gone or changed its shape.
 pub(crate) struct ServiceChange<'a> {
     pub namespace: &'a str,
     pub name: &'a str,
     /// The clusters that name or imply the Service.
-    pub clusters: Vec<Arc<GarageCluster>>,
+    pub clusters: Vec<Arc<CachedCluster>>,
 }
 
 impl ServiceChange<'_> {
@@ -100,16 +87,16 @@ pub(crate) fn watch_retained<C: Controller<Object = Bucket>>(
     caches: &Caches,
 ) -> ControllerBuilder<C> {
     let on_retained = builder.enqueue_affected(
-        |old: &Remainder<GarageCluster>, new| old.retained == new.retained,
+        |old: &CachedCluster, new| old.extra.retained == new.extra.retained,
         |cluster, bucket| {
             bucket
                 .spec
                 .bucket_id
                 .as_ref()
-                .is_some_and(|id| cluster.retained.find_namespace(id).is_some())
+                .is_some_and(|id| cluster.extra.retained.find_namespace(id).is_some())
         },
     );
-    builder.listens(&caches.cluster_remainders.0, on_retained)
+    builder.listens(&caches.clusters, on_retained)
 }
 
 /// Returns the namespace whose labels changed, or `Some(None)` if those of any namespace may have changed.
@@ -126,9 +113,10 @@ pub(crate) fn find_relabelled(change: &Change<PartialObjectMeta<Namespace>>) -> 
 }
 
 /// Whether two versions of a cluster are the same for its buckets and keys.
-pub(crate) fn is_same_cluster(old: &GarageCluster, new: &GarageCluster) -> bool {
+pub(crate) fn is_same_cluster(old: &CachedCluster, new: &CachedCluster) -> bool {
     let phase = |c: &GarageCluster| c.status.as_ref().and_then(|s| s.phase.clone());
     old.spec == new.spec
+        && old.extra.is_https == new.extra.is_https
         && old.metadata.deletion_timestamp == new.metadata.deletion_timestamp
         && old.metadata.uid == new.metadata.uid
         && phase(old) == phase(new)

@@ -21,6 +21,7 @@ use crate::{
         alias::is_reservation,
         caches::{BUCKETS, Caches},
         grant::Reference,
+        key::CachedKey,
         reference::{
             build_grant_reference, cluster_of, cluster_of_key, find_missing_grant, name_of, namespace_of,
             non_empty,
@@ -74,7 +75,7 @@ pub(super) fn resolve_reference<'a>(key: &'a GarageKey, reference: &'a NamedRefe
 pub(super) struct BucketJudge<'a> {
     pub caches: &'a Caches,
     pub rivals: &'a Rivals,
-    pub key: &'a GarageKey,
+    pub key: &'a CachedKey,
 }
 
 impl BucketJudge<'_> {

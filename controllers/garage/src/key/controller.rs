@@ -22,6 +22,7 @@ use crate::{
     bucket::ownership::Rivals,
     facts::{
         caches::Caches,
+        ignored::note_ignored,
         key::CachedKey,
         reference::{name_of, namespace_of},
     },
@@ -152,9 +153,6 @@ impl Controller for KeyController {
                 report_error(key, published.as_ref(), error)
             }
         };
-        self.caches
-            .key_remainders
-            .amend_report(key, report)
-            .observing(&key.metadata)
+        note_ignored(report, key.extra.ignored.as_deref()).observing(&key.metadata)
     }
 }

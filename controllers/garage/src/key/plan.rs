@@ -114,7 +114,7 @@ pub(super) fn plan_key(
     wanted.restore.secret = secret.and_then(|secret| layout.read_restored(secret));
     wanted.witnesses = judge.list_witnesses(&record);
     let website = match wanted.goal {
-        Goal::Serve => find_website_entries(judge, &wanted.access)?,
+        Goal::Serve => find_website_entries(judge, &wanted.access),
         _ => WebsiteEntries::default(),
     };
     s3.website = website.found;

@@ -150,5 +150,5 @@ fn is_same_bucket(old: &Bucket, new: &Bucket) -> bool {
     };
     old.spec.cluster_ref == new.spec.cluster_ref
         && identity(old) == identity(new)
-        && old.public_url() == new.public_url()
+        && old.extra.public_url() == new.extra.public_url()
 }

@@ -2,18 +2,15 @@
 
 use std::sync::Arc;
 
-use reconcile_kit::cache::Found;
-
 use super::{
     buckets::{BucketJudge, resolve_reference},
     inputs::{BucketLocator, WantedAccess},
     secret::SecretLayout,
 };
 use crate::facts::{
-    Bucket, NotReady,
-    caches::KEYS,
-    reference::{name_of, namespace_of, non_empty},
-    remainder::{UrlEntry, WebsiteUrl},
+    Bucket,
+    key::{UrlEntry, WebsiteUrl},
+    reference::non_empty,
 };
 
 /// The entries that the template asks for. The key works without them.
@@ -26,24 +23,10 @@ pub(super) struct WebsiteEntries {
 }
 
 /// `access` holds the permitted entries of the spec.
-pub(super) fn find_website_entries(
-    judge: &BucketJudge<'_>,
-    access: &[WantedAccess],
-) -> Result<WebsiteEntries, NotReady> {
-    let BucketJudge { caches, key, .. } = judge;
+pub(super) fn find_website_entries(judge: &BucketJudge<'_>, access: &[WantedAccess]) -> WebsiteEntries {
+    let key = judge.key;
     let mut entries = WebsiteEntries::default();
-    if key.spec.secret_template.is_none() {
-        return Ok(entries);
-    }
-    let found = caches
-        .key_remainders
-        .0
-        .find(namespace_of(&key.metadata), name_of(&key.metadata));
-    let Found::Present(remainder) = found.or_last() else {
-        // The key exists, so this cache lags.
-        return Err(NotReady(KEYS.kind));
-    };
-    for UrlEntry { url, name } in &remainder.url_entries {
+    for UrlEntry { url, name } in &key.extra.url_entries {
         let is_free =
             SecretLayout::of(key).may_add_entry(name) && entries.found.iter().all(|(taken, _)| taken != name);
         let value = match is_free {
@@ -65,7 +48,7 @@ pub(super) fn find_website_entries(
             }
         }
     }
-    Ok(entries)
+    entries
 }
 
 fn find_bucket(
@@ -79,9 +62,11 @@ fn find_bucket(
         .ok_or("it needs exactly one entry in spec.bucketPermissions, with bucketRef")?;
     // Without a grant, the key learns nothing about the bucket.
     let is_usable = |one: &WantedAccess| !one.is_requested && one.locator != BucketLocator::Held;
+    if !access.iter().any(is_usable) {
+        return Ok(None);
+    }
     let (namespace, name) = resolve_reference(key, reference);
-    let bucket = caches.buckets.store().get(namespace, name);
-    Ok(bucket.filter(|_| access.iter().any(is_usable)))
+    Ok(caches.buckets.store().get(namespace, name))
 }
 
 fn read_url(bucket: Option<&Bucket>, url: WebsiteUrl) -> Result<String, &'static str> {
@@ -90,7 +75,7 @@ fn read_url(bucket: Option<&Bucket>, url: WebsiteUrl) -> Result<String, &'static
             .and_then(|bucket| non_empty(&bucket.status.as_ref()?.website_url))
             .ok_or("the GarageBucket has no status.websiteUrl; enable its website and the cluster's web API"),
         WebsiteUrl::Public => bucket
-            .and_then(Bucket::public_url)
+            .and_then(|bucket| bucket.extra.public_url())
             .ok_or("the GarageBucket has no status.websiteExposure.url; set its spec.websiteExposure, and keep its CRD current"),
     };
     found.map(str::to_owned)

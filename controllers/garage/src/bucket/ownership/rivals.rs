@@ -17,7 +17,7 @@ use crate::{
     bucket::{Known, RefusalReason, inputs::recorded_id},
     connect_only::{HandleReason, HandleSpec, admin_access::admin_spec, follow},
     facts::{
-        Bucket, Facts, FoundCluster,
+        Bucket, CachedCluster, Facts, FoundCluster,
         caches::Caches,
         cluster::check_available,
         reference::{cluster_of, name_of, namespace_of},
@@ -135,10 +135,10 @@ impl Rivals {
     }
 
     /// Requeues the rivals of a cluster's buckets when its spec or verification changes: both decide whether claims count.
-    pub(crate) fn on_cluster(&self, queue: &WorkQueue<Bucket>) -> Listener<GarageCluster> {
+    pub(crate) fn on_cluster(&self, queue: &WorkQueue<Bucket>) -> Listener<CachedCluster> {
         let (rivals, queue) = (self.clone(), queue.clone());
         Box::new(move |change| {
-            let is_same = |old: &GarageCluster, new: &GarageCluster| {
+            let is_same = |old: &CachedCluster, new: &CachedCluster| {
                 old.spec == new.spec && verify_cluster(old) == verify_cluster(new)
             };
             let Some(cluster) = change.find_changed(is_same) else {

@@ -93,7 +93,7 @@ impl Rivals {
     fn weigh_claim(&self, bucket: &Bucket, other: &Bucket, id: &str) -> Result<Option<Standing>, NotReady> {
         if recorded_id(other).is_some() {
             // Another address may lead to this Garage or to a copy. Only the risk to the contents justifies a leftover bucket.
-            return Ok((bucket.wants_emptying() && !retains(bucket)).then_some(Standing::Heir));
+            return Ok((bucket.extra.wants_emptying() && !retains(bucket)).then_some(Standing::Heir));
         }
         let (facts, ours, theirs) = (self.facts.as_ref(), cluster_of(bucket), cluster_of(other));
         let is_same_tenant = bucket.metadata.namespace == other.metadata.namespace;
@@ -127,7 +127,7 @@ impl Rivals {
 fn would_publish(bucket: &Bucket, other: &Bucket) -> bool {
     (needs_login(bucket) || needs_mark(bucket))
         && other.spec.website_exposure.is_some()
-        && other.additions().private.is_none()
+        && other.extra.additions().private.is_none()
         && !needs_mark(other)
 }
 

@@ -7,7 +7,7 @@ use reconcile_kit::{
     Child, ChildPlan, ChildState, Children, Desired, ErrorClass, Report, Verdict,
     children::{Ownership, state::SettledChild},
 };
-use routewright_crds::{GROUP, GarageCluster, PREFIX};
+use routewright_crds::{GROUP, PREFIX};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
@@ -23,7 +23,7 @@ use routewright_garage::{
         status,
     },
     facts::{
-        Bucket, CachedService, Facts, FoundCluster, FoundService, Grant, NotReady,
+        Bucket, CachedCluster, CachedService, Facts, FoundCluster, FoundService, Grant, NotReady,
         grant_review::list_warnings, reference::cluster_of,
     },
 };
@@ -97,7 +97,7 @@ impl Buckets {
         }
         let taken = match (kind, version) {
             ("GarageBucket", "v1beta1") => self.add_bucket(value),
-            ("GarageCluster", "v1beta2") => decode_typed::<GarageCluster>(&value).map(|(key, cluster)| {
+            ("GarageCluster", "v1beta2") => decode_typed::<CachedCluster>(&value).map(|(key, cluster)| {
                 self.manifests.clusters.insert(key.clone(), Arc::new(cluster));
                 key
             }),
@@ -326,7 +326,7 @@ fn decode_typed<K: DeserializeOwned + ResourceExt>(value: &Value) -> Result<(Key
 /// Answers the lookups of a plan from the manifests.
 #[derive(Debug, Default)]
 struct Manifests {
-    clusters: BTreeMap<Key, Arc<GarageCluster>>,
+    clusters: BTreeMap<Key, Arc<CachedCluster>>,
     grants: BTreeMap<String, Vec<Arc<Grant>>>,
     classes: Vec<KnownClass>,
     namespaces: BTreeMap<String, BTreeMap<String, String>>,

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use crate::{
     admin::GarageAdmin,
-    facts::reference::{name_of, namespace_of},
+    facts::metadata::{name_of, namespace_of},
 };
 
 /// Covers the time since the last drift check, and the waits of a deletion.

@@ -17,7 +17,7 @@ const PRODUCT: [&str; 5] = [
     "controllers/routewright",
 ];
 
-/// Crates that only tests use. They must have no circles; their lines do not count.
+/// Crates that only tests use. They must have no circle of folders; their lines do not count.
 const TEST_TOOLS: [&str; 2] = ["framework/fake-apiserver", "e2e"];
 
 fn read_folder(folder: &str) -> Result<source::Modules, String> {
@@ -46,9 +46,12 @@ fn main() -> Result<ExitCode, String> {
     }
     println!("lines without tests: {total}");
     let mut code = ExitCode::SUCCESS;
-    for (index, (title, rule)) in rules::RULES.into_iter().enumerate() {
-        let tools = tools.iter().filter(|_| index < rules::CIRCLE_RULES);
-        let violations: Vec<String> = crates.iter().chain(tools).flat_map(rule).collect();
+    let of_product = rules::RULES.map(|(title, rule)| (title, Vec::from_iter(crates.iter().flat_map(rule))));
+    let of_tools = Vec::from_iter(tools.iter().flat_map(rules::find_folder_circles));
+    for (title, violations) in of_product
+        .into_iter()
+        .chain([("imports in a circle of folders, in test tools", of_tools)])
+    {
         println!("{title}: {}", violations.len());
         for violation in violations {
             println!("  {violation}");

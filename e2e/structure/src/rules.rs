@@ -6,11 +6,8 @@ use crate::source::{ModulePath, Modules};
 
 type Rule = fn(&Modules) -> Vec<String>;
 
-/// The first rule is about circles.
-pub(crate) const CIRCLE_RULES: usize = 1;
-
 pub(crate) const RULES: [(&str, Rule); 3] = [
-    ("imports in a circle of folders", find_circles),
+    ("imports in a circle", find_circles),
     ("files over 600 lines, layers over 150", find_long_files),
     ("functions over 80 lines", find_long_functions),
 ];
@@ -42,8 +39,21 @@ fn resolve(modules: &Modules, from: &[String], path: &[String], hops: u8) -> Mod
     at
 }
 
-/// An import connects the two entries of the closest folder that holds both files. Files of one folder may import each other.
 fn find_circles(modules: &Modules) -> Vec<String> {
+    find_circles_where(modules, |_| true)
+}
+
+/// The rule for test tools, whose files of one folder may import each other.
+pub(crate) fn find_folder_circles(modules: &Modules) -> Vec<String> {
+    let folders: BTreeSet<String> = modules
+        .keys()
+        .filter_map(|path| Some(path.split_last()?.1.join("::")))
+        .collect();
+    find_circles_where(modules, |node| folders.contains(node))
+}
+
+/// An import connects the two entries of the closest folder that holds both files.
+fn find_circles_where(modules: &Modules, counts: impl Fn(&String) -> bool) -> Vec<String> {
     let mut edges = BTreeMap::new();
     for (from, module) in modules {
         for path in &module.paths {
@@ -72,13 +82,9 @@ fn find_circles(modules: &Modules) -> Vec<String> {
         }
         seen.contains(goal)
     };
-    let folders: BTreeSet<String> = modules
-        .keys()
-        .filter_map(|path| Some(path.split_last()?.1.join("::")))
-        .collect();
     let circular = edges
         .iter()
-        .filter(|((from, to), _)| (folders.contains(from) || folders.contains(to)) && reaches(to, from));
+        .filter(|((from, to), _)| (counts(from) || counts(to)) && reaches(to, from));
     circular
         .map(|((from, to), example)| format!("{from} -> {to}: {example}"))
         .collect()
@@ -137,13 +143,13 @@ mod tests {
     }
 
     #[test]
-    fn files_of_one_folder_may_import_each_other() {
+    fn files_of_one_folder_may_not_import_each_other() {
         let files = [
             ("lib.rs", "mod a; mod b;"),
             ("a.rs", "pub struct A(crate::b::B);"),
             ("b.rs", "pub struct B(Box<crate::a::A>);"),
         ];
-        assert_eq!(count_violations(&files), [0; 3]);
+        assert_eq!(count_violations(&files), [2, 0, 0]);
     }
 
     #[test]

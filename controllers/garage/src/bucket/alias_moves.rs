@@ -16,7 +16,8 @@ use super::{ALIASES_ANNOTATION, FINALIZER, plan::READY};
 use crate::facts::{
     Bucket,
     alias::TAKEN_REASON,
-    reference::{name_of, name_wanted_alias, namespace_of, non_empty},
+    metadata::{name_of, namespace_of},
+    reference::{name_wanted_alias, non_empty},
 };
 
 /// An exposed bucket, ordered by its alias.

@@ -10,7 +10,7 @@ use crate::facts::{
     Bucket,
     caches::Caches,
     ignored::note_ignored,
-    reference::{name_of, namespace_of},
+    metadata::{name_of, namespace_of},
 };
 
 /// Reconciles GarageBuckets with the buckets in Garage.

@@ -10,7 +10,7 @@ use crate::{
     admin::BucketInfo,
     facts::{
         Bucket, CachedCluster,
-        reference::{name_of, namespace_of},
+        metadata::{name_of, namespace_of},
     },
 };
 

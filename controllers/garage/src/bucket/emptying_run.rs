@@ -17,7 +17,7 @@ use crate::{
     },
     facts::{
         Bucket,
-        reference::{name_of, namespace_of},
+        metadata::{name_of, namespace_of},
     },
 };
 

@@ -21,7 +21,8 @@ use crate::facts::{
     caches::{Caches, KEYS},
     foreign_key::is_foreign,
     key::CachedKey,
-    reference::{cluster_of, cluster_of_key, find_missing_grant, name_of, namespace_of},
+    metadata::{name_of, namespace_of},
+    reference::{cluster_of, cluster_of_key, find_missing_grant},
 };
 
 const WAITING_RETRY: Duration = Duration::from_secs(60);

@@ -14,7 +14,8 @@ use crate::{
     admin::Permissions,
     facts::{
         grant::Reference,
-        reference::{name_of, namespace_of, non_empty},
+        metadata::{name_of, namespace_of},
+        reference::non_empty,
     },
 };
 

@@ -11,7 +11,8 @@ use super::{Work, alias_moves::waits_for};
 use crate::facts::{
     Bucket,
     alias::{AliasUse, AliasUsers},
-    reference::{name_of, namespace_of, non_empty},
+    metadata::{name_of, namespace_of},
+    reference::non_empty,
 };
 
 /// The time that proxies get to follow a changed Ingress or HTTPRoute.

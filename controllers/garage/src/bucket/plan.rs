@@ -14,7 +14,8 @@ use crate::{
     facts::{
         Bucket, Facts, FoundCluster, NotReady, Unseen,
         cluster::{self, Unavailable},
-        reference::{build_grant_reference, cluster_of, find_missing_grant, may_adopt, namespace_of},
+        metadata::namespace_of,
+        reference::{build_grant_reference, cluster_of, find_missing_grant, may_adopt},
     },
     pause::find_pause,
     phrases::NOT_ALLOWED,

@@ -20,8 +20,9 @@ use crate::facts::{
     Bucket,
     alias::is_reservation,
     bucket::RECORDS,
+    metadata::{name_of, namespace_of},
     protection::{LOGIN_ANNOTATION, PRIVATE_ANNOTATION, needs_login, needs_mark},
-    reference::{name_of, namespace_of, non_empty},
+    reference::non_empty,
 };
 
 /// The records of a bound bucket that are restored together.

@@ -16,7 +16,8 @@ use crate::{
     facts::{
         Bucket,
         caches::Caches,
-        reference::{cluster_of, name_of, namespace_of},
+        metadata::{name_of, namespace_of},
+        reference::cluster_of,
         retained::{RETAINED_SITES, RetainedSites},
     },
 };

@@ -7,7 +7,8 @@ use crate::{
     admin::{Endpoint, S3Api},
     facts::{
         cluster::{Shape, port_number},
-        reference::{name_of, namespace_of, non_empty},
+        metadata::{name_of, namespace_of},
+        reference::non_empty,
     },
 };
 

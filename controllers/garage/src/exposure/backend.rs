@@ -15,7 +15,8 @@ use super::{
 use crate::facts::{
     Facts, FoundService,
     cluster::{Shape, WEB_PORT_NAME, web_port},
-    reference::{cluster_of, namespace_of},
+    metadata::namespace_of,
+    reference::cluster_of,
     service::{ServiceAddress, ServiceShape},
 };
 use crate::phrases::BACKEND_SERVICE;

@@ -8,7 +8,7 @@ use routewright_crds::{GarageBucket, GarageCluster, RECONCILE_ANNOTATION, RECONC
 use super::condition::{LONG_RETRY, Reason, SHORT_RETRY};
 use crate::facts::{
     grant::Denied,
-    reference::{name_of, namespace_of},
+    metadata::{name_of, namespace_of},
 };
 
 /// A field with an unusable value.

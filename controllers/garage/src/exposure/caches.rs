@@ -20,9 +20,7 @@ use super::{
     sharing::{SharedHostname, SharedIndex},
 };
 use crate::facts::{
-    Bucket, CachedService, Facts,
-    caches::Caches,
-    reference::{cluster_of, namespace_of},
+    Bucket, CachedService, Facts, caches::Caches, metadata::namespace_of, reference::cluster_of,
     triggers::follow_services,
 };
 

@@ -15,7 +15,7 @@ use super::{
     redirects::{HOSTS_SUFFIX, HTTPS_SUFFIX, PROBE_SUFFIX},
     resolved::{Parent, Redirect, Resolved, Via},
 };
-use crate::facts::reference::{name_of, namespace_of};
+use crate::facts::metadata::{name_of, namespace_of};
 
 /// Identifies the child that a bucket has or would have.
 pub(super) struct ChildRef<'a> {

@@ -25,10 +25,7 @@ use super::{
     class::{CLASS_ANNOTATION, IngressClasses},
     resolved::{GATEWAY_GROUP, Parent, Resolved, Via},
 };
-use crate::facts::{
-    Bucket, NotReady,
-    reference::{name_wanted_alias, namespace_of},
-};
+use crate::facts::{Bucket, NotReady, metadata::namespace_of, reference::name_wanted_alias};
 
 /// How long a namespace keeps a hostname without a child in the cache. That covers a child on its way there, one that
 /// another client has deleted, and a bucket that is renamed.

@@ -21,7 +21,7 @@ use super::{
 };
 use crate::facts::{
     Bucket,
-    reference::{name_of, namespace_of},
+    metadata::{name_of, namespace_of},
 };
 
 /// Whether the bucket's website is served as its present spec asks.

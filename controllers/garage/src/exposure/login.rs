@@ -14,11 +14,8 @@ use super::{
     selection::WantedExposure,
 };
 use crate::facts::{
-    Bucket, Facts, FoundCluster,
-    cluster::web_port,
-    protection::needs_login,
-    reference::{cluster_of, namespace_of},
-    service::is_service_of,
+    Bucket, Facts, FoundCluster, cluster::web_port, metadata::namespace_of, protection::needs_login,
+    reference::cluster_of, service::is_service_of,
 };
 
 /// Names the login on a child. A Gateway on Tyk reads it too.

@@ -21,7 +21,7 @@ use super::{
 };
 use crate::facts::{
     Bucket,
-    reference::{name_of, namespace_of},
+    metadata::{name_of, namespace_of},
 };
 
 /// Replaces the report of a bucket that waits for its cluster, if the live children have a fault or have lost one.

@@ -13,7 +13,7 @@ use reconcile_kit::{
 use super::ExposureKind;
 use crate::facts::{
     Bucket,
-    reference::{name_of, namespace_of},
+    metadata::{name_of, namespace_of},
 };
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]

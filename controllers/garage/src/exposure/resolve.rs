@@ -22,7 +22,8 @@ use crate::facts::{
     dns_name::HostnameProblem,
     grant,
     guards::Guards,
-    reference::{build_grant_reference, cluster_of, name_of, namespace_of, non_empty},
+    metadata::{name_of, namespace_of},
+    reference::{build_grant_reference, cluster_of, non_empty},
 };
 
 /// Everything that the decision depends on.

@@ -13,7 +13,7 @@ use routewright_crds::GarageBucket;
 
 use crate::facts::{
     Bucket,
-    reference::{name_of, namespace_of},
+    metadata::{name_of, namespace_of},
 };
 
 /// A bucket in the index. The order is by age; buckets of one second are ordered by name.

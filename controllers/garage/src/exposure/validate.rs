@@ -16,7 +16,8 @@ use crate::facts::{
     Bucket, cluster,
     guards::Guards,
     hostname_labels::NamespaceLimit,
-    reference::{cluster_of, name_of, namespace_of, non_empty},
+    metadata::{name_of, namespace_of},
+    reference::{cluster_of, non_empty},
 };
 use crate::phrases::NOT_ALLOWED;
 

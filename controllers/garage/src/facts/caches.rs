@@ -20,7 +20,8 @@ use super::{
     guards::Guards,
     hostname_labels::NamespaceLimit,
     lookup::{Facts, FoundCluster, NotReady, Unseen},
-    reference::{cluster_of, namespace_of},
+    metadata::namespace_of,
+    reference::cluster_of,
     service::{CachedService, FoundService},
 };
 

@@ -20,6 +20,7 @@ pub(crate) mod ignored;
 pub(crate) mod key;
 pub(crate) mod kind;
 mod lookup;
+pub(crate) mod metadata;
 pub(crate) mod protection;
 pub mod reference;
 pub(crate) mod restore;

@@ -9,6 +9,7 @@ use super::{
     Grant,
     grant::{self, Reference},
     lookup::{Facts, NotReady},
+    metadata::{name_of, namespace_of},
 };
 
 /// Namespace and name of the cluster that the bucket refers to.
@@ -101,14 +102,6 @@ pub(crate) fn build_cluster_reference<'a>(
 /// Whether the decision depends on the labels of the bucket's namespace.
 pub fn needs_namespace_labels(bucket: &GarageBucket, grants: &[&Grant]) -> bool {
     grant::depends_on_labels(build_grant_reference(bucket), grants.iter().copied())
-}
-
-pub(crate) fn name_of(metadata: &ObjectMeta) -> &str {
-    metadata.name.as_deref().unwrap_or_default()
-}
-
-pub(crate) fn namespace_of(metadata: &ObjectMeta) -> &str {
-    metadata.namespace.as_deref().unwrap_or_default()
 }
 
 /// An optional text; an empty one counts as left out, as in every client that omits empty fields.

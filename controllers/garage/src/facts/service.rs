@@ -12,7 +12,7 @@ use serde::Deserialize;
 
 use super::{
     cluster::Shape,
-    reference::{name_of, namespace_of},
+    metadata::{name_of, namespace_of},
 };
 
 /// The result of looking up a Service.

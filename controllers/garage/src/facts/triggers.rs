@@ -14,7 +14,8 @@ use routewright_crds::{GarageBucket, GarageCluster};
 use super::{
     Bucket, CachedCluster, Facts as _, Grant,
     caches::Caches,
-    reference::{cluster_of, name_of, namespace_of},
+    metadata::{name_of, namespace_of},
+    reference::cluster_of,
     service::{CachedService, is_service_of},
 };
 

@@ -22,10 +22,8 @@ use crate::{
         caches::{BUCKETS, Caches},
         grant::Reference,
         key::CachedKey,
-        reference::{
-            build_grant_reference, cluster_of, cluster_of_key, find_missing_grant, name_of, namespace_of,
-            non_empty,
-        },
+        metadata::{name_of, namespace_of},
+        reference::{build_grant_reference, cluster_of, cluster_of_key, find_missing_grant, non_empty},
     },
 };
 

@@ -24,7 +24,7 @@ use crate::{
         caches::Caches,
         ignored::note_ignored,
         key::CachedKey,
-        reference::{name_of, namespace_of},
+        metadata::{name_of, namespace_of},
     },
 };
 

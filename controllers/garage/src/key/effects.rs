@@ -30,11 +30,7 @@ use super::{
 use crate::{
     admin::{Credentials, GarageAdmin, KeyId},
     connect_only::{Followed, admin_access::Access},
-    facts::{
-        foreign_key::is_foreign,
-        key::CachedKey,
-        reference::{cluster_of_key, namespace_of},
-    },
+    facts::{foreign_key::is_foreign, key::CachedKey, metadata::namespace_of, reference::cluster_of_key},
     last_access::LastAccess,
 };
 

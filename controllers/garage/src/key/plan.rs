@@ -22,7 +22,8 @@ use crate::{
     facts::{
         Facts, FoundCluster, NotReady,
         foreign_key::is_foreign,
-        reference::{build_cluster_reference, cluster_of_key, find_missing_grant, namespace_of},
+        metadata::namespace_of,
+        reference::{build_cluster_reference, cluster_of_key, find_missing_grant},
         restore::may_restore_keys,
     },
     pause::find_pause,

@@ -19,7 +19,8 @@ use crate::{
     facts::{
         NotReady,
         caches::BUCKETS,
-        reference::{find_missing_grant, name_of, namespace_of},
+        metadata::{name_of, namespace_of},
+        reference::find_missing_grant,
     },
 };
 

@@ -19,7 +19,10 @@ use super::{
 use crate::{
     admin::Permissions,
     bucket::key_requests::{BucketRequest, is_key_named, qualify_name},
-    facts::reference::{cluster_of, cluster_of_key, name_of, namespace_of},
+    facts::{
+        metadata::{name_of, namespace_of},
+        reference::{cluster_of, cluster_of_key},
+    },
 };
 
 /// Lists the GarageBuckets that the key names or that name the key, whether or not a grant permits it.

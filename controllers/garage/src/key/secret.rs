@@ -12,7 +12,7 @@ use crate::{
     admin::{Credentials, KeyId, SecretKey},
     connect_only::S3Address,
     exposure::names::{is_label_value, is_metadata_key, is_subdomain},
-    facts::reference::{name_of, non_empty},
+    facts::{metadata::name_of, reference::non_empty},
 };
 
 pub(super) const SECRETS: ApiKind = ApiKind::new("", "v1", "Secret", "secrets");

@@ -12,7 +12,10 @@ use super::{
 use crate::{
     admin::{KeySettings, Permissions},
     exposure::names::is_subdomain,
-    facts::reference::{cluster_of_key, namespace_of, non_empty},
+    facts::{
+        metadata::namespace_of,
+        reference::{cluster_of_key, non_empty},
+    },
 };
 
 const DEFAULT_OVERLAP: SignedDuration = SignedDuration::from_hours(24);

@@ -20,7 +20,8 @@ use crate::{
         Bucket, CachedCluster, Facts, FoundCluster,
         caches::Caches,
         cluster::check_available,
-        reference::{cluster_of, name_of, namespace_of},
+        metadata::{name_of, namespace_of},
+        reference::cluster_of,
     },
 };
 

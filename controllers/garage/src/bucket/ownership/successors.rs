@@ -10,11 +10,9 @@ use crate::{
     bucket::{RefusalReason, inputs::recorded_id, plan::READY},
     facts::{
         Bucket, NotReady,
+        metadata::{name_of, namespace_of},
         protection::{needs_login, needs_mark},
-        reference::{
-            build_grant_reference, cluster_of, find_missing_grant, may_adopt, name_of, namespace_of,
-            non_empty,
-        },
+        reference::{build_grant_reference, cluster_of, find_missing_grant, may_adopt, non_empty},
     },
 };
 

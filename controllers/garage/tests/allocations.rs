@@ -21,10 +21,9 @@ use reconcile_kit::{
 use routewright_garage::{
     bucket::{self, BucketState, End, Known, WantedBucket},
     exposure::{
-        ExposureKind,
+        ExposureKind, Reach,
         lookup::ExposureFacts,
-        plan::{Reach, plan},
-        status,
+        preview::{plan, report},
     },
     facts::{Bucket, Facts, FoundCluster, FoundService, Grant, NotReady},
     testing::{FakeGarage, FakeOwner},
@@ -122,7 +121,7 @@ fn count_exposure(kind: ExposureKind, exposure: &Value) -> usize {
         let Verdict::Planned(planned) = plan(kind, bucket, Reach::Full, &world).unwrap().verdict else {
             unreachable!("nothing holds the plan");
         };
-        match status::report(kind, bucket, &planned, &children).fields.pop() {
+        match report(bucket, &planned, &children).fields.pop() {
             Some((_, StatusField::Set(block))) => block,
             _ => Value::Null,
         }

@@ -29,7 +29,7 @@ pub struct Reference<'a> {
 /// No grant permits a reference. The message names the grant to create.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
-pub struct Denied {
+pub(crate) struct Denied {
     message: String,
     to_namespace: String,
     /// A grant selects namespaces by label, and the labels were not known.
@@ -65,7 +65,7 @@ impl Denied {
 
     /// Adds why some grants of the target's namespace cannot be seen.
     #[must_use]
-    pub fn where_unseen(mut self, unseen: Option<Unseen>) -> Self {
+    pub(crate) fn where_unseen(mut self, unseen: Option<Unseen>) -> Self {
         if let Some(unseen) = unseen {
             let there = &self.to_namespace;
             self.message +=

@@ -296,9 +296,11 @@ const TYK_EVENTS: [&str; 13] = [
 #[test]
 fn every_event_is_explained_and_no_other() {
     // given the events that are published besides those of a condition, read from the sources that publish them
-    let status = page("controllers/garage/src/exposure/status.rs");
+    let status = ["ends", "ownerless", "served"]
+        .map(|file| page(&format!("controllers/garage/src/exposure/report/{file}.rs")))
+        .concat();
     let noted = status
-        .split(".note(")
+        .split(".warn(")
         .skip(1)
         .filter_map(|rest| rest.split('"').nth(1));
     let framework = ["children/state", "status/notes", "status/reporter"]

@@ -14,13 +14,12 @@ use serde_json::{Value, json};
 use routewright_garage::{
     bucket::{FINALIZER, Refusal, RefusalReason, find_own_fault},
     exposure::{
-        ExposureKind,
+        Decision, ExposureKind, Reach,
         class::{CLASS_ANNOTATION, IngressClasses, KnownClass},
         filters::check_adoption,
         lookup::ExposureFacts,
-        plan::{ExposurePlan, Reach, plan},
+        preview,
         selection::Selection,
-        status,
     },
     facts::{
         Bucket, CachedCluster, CachedService, Facts, FoundCluster, FoundService, Grant, NotReady,
@@ -54,7 +53,7 @@ pub(super) struct Exposed {
     pub(super) missing: Vec<String>,
     bucket: Bucket,
     kind: ExposureKind,
-    finding: Option<ExposurePlan>,
+    finding: Option<Decision>,
     /// The wanted children that belong to another owner, or cannot be adopted yet.
     foreign: Vec<SettledChild>,
 }
@@ -209,7 +208,7 @@ impl Buckets {
             }
             Some(_) => {}
         }
-        let planned = match plan(*kind, bucket, Reach::Full, facts) {
+        let planned = match preview::plan(*kind, bucket, Reach::Full, facts) {
             Ok(planned) => planned,
             Err(error) => return assumed.push(format!("GarageBucket {key}: {}", error.message)),
         };
@@ -251,8 +250,7 @@ impl Buckets {
                 .chain(exposed.foreign.clone())
                 .collect(),
         );
-        Some(status::report(
-            exposed.kind,
+        Some(preview::report(
             &exposed.bucket,
             exposed.finding.as_ref()?,
             &children,

@@ -19,7 +19,7 @@ use routewright_garage::{
     exposure::{
         ExposureKind,
         condition::CONTRACT,
-        controllers::{Exposer, ExposureController, IngressExposer},
+        controllers::{Exposer, ExposureController, IngressExposure},
         lookup::ExposureFacts,
     },
     facts::{Facts, FoundCluster, Grant, NotReady},
@@ -593,18 +593,18 @@ async fn a_panic_while_planning_is_a_condition_and_a_retry() {
         Arc::new(NoEvents),
     );
     let parts = Parts {
-        controller: Arc::new(ExposureController::<IngressExposer>::new(
+        controller: Arc::new(ExposureController::<IngressExposure>::new(
             Arc::new(Broken),
             true,
             presence.clone(),
             Default::default(),
         )),
-        features: [IngressExposer::FEATURE].into(),
+        features: [IngressExposure::FEATURE].into(),
         presence,
         metadata: Arc::new(OperatorMetadata::standard(
             "routewright",
             "one",
-            IngressExposer::NAME,
+            IngressExposure::NAME,
         )),
         applier: Arc::new(Applier {
             manager: "m".into(),

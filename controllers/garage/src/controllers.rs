@@ -93,11 +93,14 @@ pub fn register(mut operator: Operator, options: &Options) -> Operator {
     register_clusters(operator, &caches, options)
 }
 
-/// The controller of buckets names their unknown fields itself.
+/// The controllers of buckets and clusters name their unknown fields themselves.
 fn register_warnings(mut operator: Operator, caches: &Caches, options: &Options) -> Operator {
     let context = operator.context();
     if !options.buckets {
         operator = operator.task(warn_of_flaws(&context, caches.buckets.clone()));
+    }
+    if !options.buckets && !options.keys {
+        operator = operator.task(warn_of_flaws(&context, caches.clusters.clone()));
     }
     operator.task(warn_of_flaws(&context, caches.grants.clone()))
 }

@@ -1,4 +1,4 @@
-//! Publishes the Warnings about specs on which no controller reports: grants, and buckets while their controller is disabled.
+//! Publishes the Warnings about specs on which no controller reports: grants, and buckets and clusters whose controller is disabled.
 
 use std::{collections::HashSet, sync::Arc, time::Duration};
 
@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 use crate::{
     bucket::BucketController,
     facts::{
-        Grant,
+        CachedCluster, Grant,
         bucket::Bucket,
         grant_review::{GrantWarning, list_warnings},
         ignored::warn_of_ignored,
@@ -47,6 +47,12 @@ impl Reviewed for Grant {
 impl Reviewed for Bucket {
     fn list_notes(&self) -> Vec<Note> {
         Vec::from_iter(self.extra.additions().ignored.as_deref().map(warn_of_ignored))
+    }
+}
+
+impl Reviewed for CachedCluster {
+    fn list_notes(&self) -> Vec<Note> {
+        Vec::from_iter(self.extra.ignored.as_deref().map(warn_of_ignored))
     }
 }
 

@@ -10,6 +10,9 @@ fn list_slips() -> Vec<(Value, &'static str, Value)> {
     let login = json!({"name": "login", "port": 4180});
     let filters = json!([{"type": "ExtensionRef", "extensionRef": {"group": "a.example", "kind": "Login", "name": "staff"}}]);
     vec![
+        (by_ingress(), "private", json!(true)),
+        (by_ingress(), "annotations", json!({"sso": "on"})),
+        (by_route(), "filters", filters.clone()),
         (by_ingress(), "spec.private", json!(true)),
         (by_ingress(), "spec.auth", json!(true)),
         (by_ingress(), "spec.annotations", json!({"sso": "on"})),
@@ -110,9 +113,9 @@ async fn a_slip_is_named_with_its_place_and_does_not_keep_a_private_site_open() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn exposure_alone_warns_once_of_a_field_that_resembles_nothing() {
+async fn exposure_alone_warns_once_of_the_unknown_fields_of_a_bucket_and_its_cluster() {
     let objects = [
-        cluster(),
+        with_field(cluster(), "spec.webAPI", json!({})),
         with_field(bucket(by_ingress()), "spec.colour", json!("red")),
     ];
     let namespace = objects[1]["metadata"]["namespace"].as_str().unwrap().to_owned();
@@ -120,9 +123,10 @@ async fn exposure_alone_warns_once_of_a_field_that_resembles_nothing() {
     story.settle().await;
     assert_eq!(list_children(&story).len(), 1);
     let events = story.server.list("Event", &namespace);
-    let text = "spec.colour is unknown";
-    let warnings = events
-        .iter()
-        .filter(|event| event["type"] == "Warning" && event["note"].to_string().contains(text));
-    assert_eq!(warnings.count(), 1, "{events:?}");
+    for text in ["spec.colour is unknown", "spec.webAPI is unknown"] {
+        let warnings = events
+            .iter()
+            .filter(|event| event["type"] == "Warning" && event["note"].to_string().contains(text));
+        assert_eq!(warnings.count(), 1, "{text}: {events:?}");
+    }
 }

@@ -134,6 +134,9 @@ impl BucketEffects {
             BucketPlan::Blocked(reason, message) => Some(BucketState::Blocked(*reason, message.clone())),
             BucketPlan::Work(work) => self.drive_bucket(request, work, owner, is_emptied).await?,
             BucketPlan::Release => {
+                if let Some(refusal) = self.retentions.find_hold(bucket)? {
+                    return Ok(Some(BucketState::Kept(refusal)));
+                }
                 if let Some(message) = self.retentions.pass_on(bucket).await? {
                     self.warn(bucket, "BucketInherited", message).await;
                 } else if let Some(steps) = self.retentions.record(bucket).await? {

@@ -92,7 +92,7 @@ pub(super) fn note_obstacle(mut report: Report, bucket: &Bucket, caches: &Caches
         && let Some(ready) = report.conditions.first_mut()
     {
         let message = format!(
-            "GarageBucket {successor} names this bucket and would publish its private website, also after deletionPolicy: Retain; \
+            "GarageBucket {successor} names this bucket and would publish its private website; \
              give it the same protection, or set its spec.websiteExposure.private: false"
         );
         ready.message = format!("{message}. {}", ready.message);

@@ -153,7 +153,7 @@ pub fn report(bucket: &GarageBucket, state: &BucketState) -> Report {
             let retry = match reason {
                 RefusalReason::EmptyingScheduled => Duration::from_secs(5),
                 RefusalReason::Emptying | RefusalReason::BucketDeleted => Duration::from_secs(1),
-                RefusalReason::BucketNotEmpty => SHORT_RETRY,
+                RefusalReason::BucketNotEmpty | RefusalReason::SuccessorUnprotected => SHORT_RETRY,
                 RefusalReason::CreationUnanswered | RefusalReason::DeletionUnconfirmed => AFTER_GRACE,
                 _ => DRIFT,
             };

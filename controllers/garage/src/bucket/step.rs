@@ -135,6 +135,8 @@ reconcile_kit::named_enum! {
         BucketLost,
         /// Another GarageBucket has the bucket to adopt.
         BucketClaimed,
+        /// Another GarageBucket would adopt the retained bucket, and publish its private website.
+        SuccessorUnprotected,
         /// A quota that is no size or is negative.
         InvalidQuota,
         /// A lifecycle, CORS or routing rule, the fallback or the error document is unusable.

@@ -9,7 +9,7 @@ use routewright_crds::GarageCluster;
 use serde_json::{Map, Value, json};
 
 use super::{
-    BlockReason, CONTRACT, RefusalReason, UNAVAILABLE_REASON, inputs::recorded_id, ownership::Rivals,
+    BlockReason, CONTRACT, Refusal, RefusalReason, UNAVAILABLE_REASON, inputs::recorded_id, ownership::Rivals,
 };
 use crate::{
     admin::BucketId,
@@ -61,6 +61,22 @@ pub(super) struct Retentions {
 }
 
 impl Retentions {
+    /// Holds a retained object whose successor would publish its website. Only this object knows that the site is private.
+    pub(super) fn find_hold(&self, bucket: &Bucket) -> Result<Option<Refusal>, ReconcileError> {
+        if self.rivals.claimed_by(bucket).is_none()
+            && let Some(successor) = self.rivals.find_successor(bucket)?
+            && successor.is_unprotected()
+        {
+            let detail = "this object keeps the bucket until that GarageBucket is corrected or deleted";
+            return Ok(Some(Refusal::new(
+                RefusalReason::SuccessorUnprotected,
+                "spec.deletionPolicy",
+                detail,
+            )));
+        }
+        Ok(None)
+    }
+
     /// Lets the heir of a released object adopt the bucket, if there is one. Returns the text of the Warning.
     pub(super) async fn pass_on(&self, bucket: &Bucket) -> Result<Option<String>, ReconcileError> {
         let (Some(id), Some(heir)) = (recorded_id(bucket), self.rivals.find_heir(bucket)?) else {

@@ -212,9 +212,9 @@ async fn a_private_site_passes_only_to_an_object_that_protects_it_or_opens_it_on
         "extensionRef": {"group": "traefik.io", "kind": "Middleware", "name": "login"}}]);
     opened["private"] = json!(false);
     for (old, corrected) in [(&login, &login), (&filtered, &filtered), (&login, &opened)] {
-        for is_emptied in [true, false] {
+        for (is_emptied, policy) in [(true, "Delete"), (false, "Delete"), (false, "Retain")] {
             let (world, mut story, id) = begin(blog_with(
-                json!({"emptyOnDelete": is_emptied, "websiteExposure": old}),
+                json!({"emptyOnDelete": is_emptied, "deletionPolicy": policy, "websiteExposure": old}),
             ))
             .await;
             story.restart(&options).await;

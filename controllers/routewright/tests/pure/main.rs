@@ -7,6 +7,7 @@
     clippy::print_stderr
 )]
 
+mod deploy_script;
 mod docs;
 mod fuzz;
 mod offered;

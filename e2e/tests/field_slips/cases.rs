@@ -2,6 +2,8 @@
 
 use serde_json::{Value, json};
 
+use super::kubectl::LENIENT;
+
 /// A field under a wrong name or in a wrong object. Both places are JSON pointers.
 #[derive(Clone, Debug)]
 pub(super) struct Slip {
@@ -98,10 +100,17 @@ impl Schema {
     }
 
     /// Misspells each field, and moves it one level up and into each neighbour that has fields. A move onto a declared field gives
-    /// another valid manifest, and is left out.
-    pub(super) fn list_slips(&self) -> Vec<Slip> {
+    /// another valid manifest, and is left out. The lenient mode moves each field to the root instead.
+    pub(super) fn list_slips(&self, mode: &str) -> Vec<Slip> {
         let mut slips = Vec::new();
         collect_slips("", "/spec", self.find("/spec"), &mut slips);
+        if mode == LENIENT {
+            slips.dedup_by(|a, b| a.right == b.right);
+            for slip in &mut slips {
+                slip.wrong = format!("/{}", split(&slip.right).1);
+            }
+            slips.retain(|slip| !["/apiVersion", "/kind", "/metadata"].contains(&slip.wrong.as_str()));
+        }
         slips.retain(|slip| self.find(&slip.wrong).is_null());
         slips
     }

@@ -6,7 +6,9 @@ use routewright_e2e::base::sh;
 use routewright_e2e::{Cluster, Result};
 use serde_json::Value;
 
-pub(super) const MODES: [&str; 2] = ["--server-side=false", "--server-side=true"];
+/// Asks for the validation that Helm 3 gets: the API server drops an undeclared field with a warning.
+pub(super) const LENIENT: &str = "--validate=warn";
+pub(super) const MODES: [&str; 3] = ["--server-side=false", "--server-side=true", LENIENT];
 /// The words by which the API server refuses a manifest for its content.
 const REFUSALS: [&str; 3] = [
     " is invalid",

@@ -1,5 +1,5 @@
-//! Each field of each CRD is misspelt, and moved one level up and down, with both kinds of `kubectl apply`. `E2E_SLIP_STEP=17` plays
-//! every 17th slip.
+//! Each field of each CRD is misspelt, and moved one level up and down, with both kinds of `kubectl apply`. It is also moved
+//! next to `spec`, with the lenient validation of Helm 3. `E2E_SLIP_STEP=17` plays every 17th slip.
 //!
 //!     E2E_KUBERNETES=1.34 E2E_GARAGE=2.2 cargo e2e test field_slips
 

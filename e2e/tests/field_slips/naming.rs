@@ -73,15 +73,13 @@ fn read_reports(cluster: &Cluster, namespace: &str, kind: &str) -> Result<BTreeM
 }
 
 async fn play_kind(cluster: &Cluster, namespace: &str, schema: &Schema, step: usize) -> Result<Vec<String>> {
-    let (kind, slips) = (
-        &schema.kind,
-        Vec::from_iter(schema.list_slips().into_iter().step_by(step)),
-    );
-    check_sound(cluster, namespace, schema, &slips)?;
+    let kind = &schema.kind;
+    let slips = MODES.map(|mode| Vec::from_iter(schema.list_slips(mode).into_iter().step_by(step)));
+    check_sound(cluster, namespace, schema, &slips.concat())?;
     let mut stored = BTreeMap::new();
     for (round, mode) in MODES.into_iter().enumerate() {
         let mut named = BTreeMap::from_iter(
-            slips
+            slips[round]
                 .iter()
                 .enumerate()
                 .map(|(index, slip)| (format!("slip-{round}-{index}"), slip)),
@@ -111,7 +109,7 @@ async fn play_kind(cluster: &Cluster, namespace: &str, schema: &Schema, step: us
     if let Err(error) = outcome.await {
         say(error.to_string());
     }
-    let (all, lost) = (MODES.len() * slips.len(), unnamed.take());
+    let (all, lost) = (slips.concat().len(), unnamed.take());
     say(format!(
         "{kind}: {all} slips, {} refused, {} named, {} lost",
         all - stored.len(),

@@ -42,7 +42,7 @@ fn list_trials<'a>(shared: &Manifests<'a>, round: usize) -> Vec<Trial<'a>> {
         };
         let kind = site.build(subject)["kind"].take();
         let schema = schemas.iter().find(|schema| kind == schema.kind).unwrap();
-        let mut slips = schema.list_slips();
+        let mut slips = schema.list_slips(MODES[round]);
         // The other fields of a bucket protect nothing.
         slips.retain(|slip| subject != Piece::Bucket || slip.right.starts_with("/spec/websiteExposure/"));
         for slip in slips {

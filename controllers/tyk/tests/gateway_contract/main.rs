@@ -7,7 +7,7 @@
 //! Gateway when one is given, `tyk::on::…`, `tyk::off::…`: `TYK_GATEWAY_BIN` (the program) with `TYK_GATEWAY_TEMPLATES`
 //! (its folder `templates`) and `redis-server` in PATH, which are started on loopback and stopped again; or
 //! `TYK_GATEWAY_URL` (http, it must reach this machine's loopback) with `TYK_GATEWAY_SECRET`. Without either those count
-//! as ignored and say why, which the usual test harness cannot do; hence an own one that prints the same lines.
+//! as ignored and say why, which the usual test harness cannot do; hence libtest-mimic.
 #![allow(
     clippy::unwrap_used,
     clippy::expect_used,
@@ -29,9 +29,10 @@ use std::{
     collections::BTreeMap,
     panic::{AssertUnwindSafe, catch_unwind},
     process::ExitCode,
-    time::Instant,
+    sync::{Arc, LazyLock},
 };
 
+use libtest_mimic::{Arguments, Completion, Trial};
 use routewright_tyk::{
     objects::Key,
     translate::{Owner, stamp, translate},
@@ -155,7 +156,7 @@ struct Round {
     stories: Vec<(String, Story)>,
 }
 
-fn rounds(filter: Option<&str>) -> Vec<Round> {
+fn rounds() -> Vec<Round> {
     let mut rounds = Vec::new();
     for place in ["double", "tyk"] {
         for (mode, switches) in [
@@ -187,7 +188,6 @@ fn rounds(filter: Option<&str>) -> Vec<Round> {
             let stories = stories
                 .into_iter()
                 .map(|(name, story)| (format!("{place}::{mode}::{name}"), story))
-                .filter(|(name, _)| filter.is_none_or(|filter| name.contains(filter)))
                 .collect();
             rounds.push(Round {
                 given,
@@ -199,70 +199,40 @@ fn rounds(filter: Option<&str>) -> Vec<Round> {
     rounds
 }
 
+/// Makes one test of each story. The first test of a round plays all of its selected stories.
+fn list_trials(round: Round, arguments: &Arguments) -> Vec<Trial> {
+    let Round {
+        given,
+        switches,
+        mut stories,
+    } = round;
+    let names = Vec::from_iter(stories.iter().map(|(name, _)| name.clone()));
+    stories.retain(|(name, _)| !arguments.is_filtered_out(&Trial::test(name, || Ok(()))));
+    let outcomes = Arc::new(LazyLock::new(move || {
+        given.map(|given| run(&given, switches, stories))
+    }));
+    let mut trials = Vec::new();
+    for name in names {
+        let outcomes = Arc::clone(&outcomes);
+        trials.push(Trial::ignorable_test(name.clone(), move || match &**outcomes {
+            Err(why) => Ok(Completion::ignored_with(why)),
+            Ok(outcomes) if outcomes.contains(&(name, true)) => Ok(Completion::Completed),
+            Ok(_) => Err("its panic is printed above".into()),
+        }));
+    }
+    trials
+}
+
 fn main() -> ExitCode {
-    let words: Vec<String> = std::env::args().skip(1).collect();
-    let filter = words
-        .iter()
-        .find(|word| !word.starts_with('-'))
-        .map(String::as_str);
-    let rounds = rounds(filter);
-    if words.iter().any(|word| word == "--list") {
-        for (name, _) in rounds.iter().flat_map(|round| &round.stories) {
-            println!("{name}: test");
-        }
-        return ExitCode::SUCCESS;
-    }
-    let number: usize = rounds.iter().map(|round| round.stories.len()).sum();
-    println!("\nrunning {number} tests");
-    let started = Instant::now();
-    let (mut passed, mut failed, mut ignored) = (0, Vec::new(), 0);
-    let mut why_not = None;
-    for round in rounds {
-        if round.stories.is_empty() {
-            continue;
-        }
-        let given = match round.given {
-            Ok(given) => given,
-            Err(why) => {
-                for (name, _) in &round.stories {
-                    println!("test {name} ... ignored, {why}");
-                }
-                ignored += round.stories.len();
-                why_not = Some(why);
-                continue;
-            }
-        };
-        for (name, outcome) in run(&given, round.switches, round.stories) {
-            if outcome {
-                println!("test {name} ... ok");
-                passed += 1;
-            } else {
-                println!("test {name} ... FAILED");
-                failed.push(name);
-            }
-        }
-    }
-    if !failed.is_empty() {
-        println!("\nfailures:");
-        for name in &failed {
-            println!("    {name}");
-        }
-    }
-    if let Some(why) = why_not {
-        println!("\n{ignored} not run against a Tyk Gateway: {why}");
-    }
-    println!(
-        "\ntest result: {}. {passed} passed; {} failed; {ignored} ignored; 0 measured; 0 filtered out; finished in \
-         {:.2}s\n",
-        if failed.is_empty() { "ok" } else { "FAILED" },
-        failed.len(),
-        started.elapsed().as_secs_f64()
-    );
-    if failed.is_empty() {
-        ExitCode::SUCCESS
-    } else {
-        ExitCode::FAILURE
-    }
+    // One gateway runs at a time.
+    let arguments = Arguments {
+        test_threads: Some(1),
+        ..Arguments::from_args()
+    };
+    let trials = rounds()
+        .into_iter()
+        .flat_map(|round| list_trials(round, &arguments));
+    libtest_mimic::run(&arguments, trials.collect()).exit_code()
 }
 
 /// Starts a gateway, loads the documents of all stories at once (a reload takes a second), and asks.

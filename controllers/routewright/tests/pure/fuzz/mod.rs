@@ -16,24 +16,17 @@ use std::{
 };
 
 use check::check;
+use fastrand::Rng;
 use routewright::cli::translate::input::{Source, objects};
 use routewright_tyk::objects::text::TOKENS;
 use serde_json::{Value, json};
 
-/// SplitMix64: small, seedable, the same everywhere.
-struct Random(u64);
+/// The choices that follow from one seed.
+struct Random(Rng);
 
 impl Random {
-    fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        z ^ (z >> 31)
-    }
-
     fn below(&mut self, end: usize) -> usize {
-        usize::try_from(self.next() % u64::try_from(end.max(1)).unwrap()).unwrap()
+        self.0.usize(..end.max(1))
     }
 
     fn one_in(&mut self, n: usize) -> bool {
@@ -328,7 +321,7 @@ fn mutate(value: &mut Value, corpus: &[Value], random: &mut Random) {
 
 /// The input of a case: what the platform owns, some objects of the corpus, and mutations of all of it.
 fn case(seed: u64, corpus: &[Value], platform: &[Value]) -> Vec<Source> {
-    let mut random = Random(seed);
+    let mut random = Random(Rng::with_seed(seed));
     let mut values: Vec<Value> = platform.to_vec();
     let routes: Vec<&Value> = corpus.iter().filter(|one| one["kind"] == "HTTPRoute").collect();
     if random.one_in(2) {
@@ -406,7 +399,7 @@ fn fuzz() {
     // Findings are printed where they happen; the panic itself is expected here.
     std::panic::set_hook(Box::new(|_| {}));
     while begun.elapsed() < limit && findings.len() < 20 {
-        let seed = Random(first.wrapping_add(runs)).next();
+        let seed = Rng::with_seed(first.wrapping_add(runs)).u64(..);
         let sources = case(seed, &corpus, &platform);
         let result = catch_unwind(AssertUnwindSafe(|| check(&sources, runs.is_multiple_of(8))));
         match result {

@@ -15,9 +15,17 @@ jobs:
       fail-fast: false
       matrix:
         part: [quick, unit, fake-api, local, render, histories, mistakes, smoke, sim, packages, git-url, storage, websites, install, neighbours, guides, gateways, outages, api-server, real-tyk]
+        # The default of managed data planes.
+        tyk: [v5.14.0]
+        # Tyk's long-term line and its newest release. Neither has run yet, so they hold up no release: drop `untried` after a pass.
+        include:
+          - {part: real-tyk, tyk: v5.13.5, untried: true}
+          - {part: real-tyk, tyk: v5.16.0, untried: true}
+    continue-on-error: ${{ matrix.untried == true }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 100
+    timeout-minutes: 350
     env:
+      E2E_ALLOWED_SKIPS: .github/allowed-skips.txt
       E2E_CLUSTER: kind
       PART: ${{ matrix.part }}
     steps:
@@ -33,14 +41,18 @@ jobs:
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
       # The managed data plane then runs the official images of Tyk and Valkey, and the other tests run this image's program.
       - if: matrix.part == 'real-tyk'
+        env:
+          TAG: ${{ matrix.tyk }}
         run: |
-          image=docker.io/tykio/tyk-gateway:v5.14.0
+          image=docker.io/tykio/tyk-gateway:$TAG
           docker cp "$(docker create "$image"):/opt/tyk-gateway" "$RUNNER_TEMP/tyk"
           sudo apt-get update && sudo apt-get install -y redis-server
           printf '%s\n' "TYK_GATEWAY_IMAGE=$image" "TYK_GATEWAY_BIN=$RUNNER_TEMP/tyk/tyk" \
             "TYK_GATEWAY_TEMPLATES=$RUNNER_TEMP/tyk/templates" >>"$GITHUB_ENV"
       # Some scenarios enter the network of kind's node, which needs root.
       - run: sudo --preserve-env env "PATH=$PATH" cargo test-all "$PART"
+        # The limit is below the job's, so that the evidence is still uploaded.
+        timeout-minutes: 300
       - if: matrix.part == 'guides'
         run: sudo --preserve-env env "PATH=$PATH" sh -c 'cargo demo --pods && cargo demo tyk --pods'
       - if: failure()
@@ -49,7 +61,7 @@ jobs:
       - if: failure()
         uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
         with:
-          name: evidence-${{ matrix.part }}-${{ github.run_attempt }}
+          name: evidence-${{ matrix.part }}-${{ matrix.tyk }}-${{ github.run_attempt }}
           path: ${{ runner.temp }}/evidence.tar.gz
           if-no-files-found: ignore
           retention-days: 14

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+use super::skips::{AllowedSkips, LIST_VARIABLE};
 use crate::base::error::{Error, IoContext, Result};
 use crate::base::sh::{self, say};
 use crate::base::skip::SKIPPED;
@@ -80,13 +81,23 @@ impl Write for Prefixed<'_> {
 /// Runs a command of tests, adds its counts and records its time. With `is_prefixed`, each line begins with `name`.
 pub(crate) fn run_tests(name: &str, is_prefixed: bool, c: Command, count: &mut Count) -> Result<Duration> {
     let begun = Instant::now();
-    let cpu = count_output(c, count, &mut Prefixed(is_prefixed.then_some(name)))?;
+    let cpu = count_output(
+        c,
+        count,
+        &AllowedSkips::of_job(name)?,
+        &mut Prefixed(is_prefixed.then_some(name)),
+    )?;
     times::record(&format!("tests: {name}"), begun.elapsed(), cpu);
     Ok(begun.elapsed())
 }
 
 /// Runs a command whose output holds summaries of test programs; the output goes on to `out`. Returns its CPU time.
-fn count_output(mut c: Command, count: &mut Count, out: &mut dyn Write) -> Result<Option<Duration>> {
+fn count_output(
+    mut c: Command,
+    count: &mut Count,
+    allowed: &AllowedSkips,
+    out: &mut dyn Write,
+) -> Result<Option<Duration>> {
     let line = sh::shown(&c);
     let program = Path::new(c.get_program()).to_path_buf();
     let mut child = c.stdout(Stdio::piped()).spawn().at("start", &program)?;
@@ -97,14 +108,23 @@ fn count_output(mut c: Command, count: &mut Count, out: &mut dyn Write) -> Resul
         while reader.read_until(b'\n', &mut bytes).at("read", &program)? > 0 {
             let text = String::from_utf8_lossy(&bytes);
             own.add(text.trim_end());
-            skipped_tests += text.matches(SKIPPED).count();
+            for report in text.trim_end().split(SKIPPED).skip(1) {
+                skipped_tests += 1;
+                if allowed.allows(report) {
+                    own.skipped += 1;
+                } else {
+                    say(format!(
+                        "FAILED, because the list in {LIST_VARIABLE} lacks this skip: {report}"
+                    ));
+                    own.failed += 1;
+                }
+            }
             let _ = out.write_all(&bytes);
             bytes.clear();
         }
     }
     // The test program counts a test that skipped itself as passed.
     own.passed = own.passed.saturating_sub(skipped_tests);
-    own.skipped += skipped_tests;
     // The process has closed its output, and keeps its entry in /proc until the wait.
     let cpu = times::read_process_cpu(child.id());
     let status = child.wait().at("wait for", &program)?;
@@ -146,6 +166,7 @@ mod tests {
         let outcome = count_output(
             sh::command("sh", ["-c", script]),
             &mut count,
+            &AllowedSkips::All,
             &mut std::io::sink(),
         );
         (outcome, count)
@@ -158,6 +179,26 @@ mod tests {
         );
         let (_, count) = shell(&script);
         assert_eq!(count.line("cluster"), "cluster: 2 passed, 0 failed, 2 skipped");
+    }
+
+    #[test]
+    fn a_skip_that_the_list_lacks_for_its_part_is_a_failure() {
+        let allowed = AllowedSkips::parse(
+            "# guides: root\nguides: needs a node\nguides: \nsmoke: root",
+            "guides samples",
+        );
+        let script = format!(
+            "echo '{SKIPPED}a: needs a node'; echo '{SKIPPED}b: needs root'; echo 'test result: ok. 3 passed'"
+        );
+        let mut count = Count::default();
+        count_output(
+            sh::command("sh", ["-c", &script]),
+            &mut count,
+            &allowed,
+            &mut std::io::sink(),
+        )
+        .unwrap();
+        assert_eq!(count.line("guides"), "guides: 1 passed, 1 failed, 1 skipped");
     }
 
     #[test]

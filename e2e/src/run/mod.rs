@@ -6,5 +6,6 @@ mod lanes;
 mod parts;
 mod passes;
 pub mod proof;
+mod skips;
 pub mod suite;
 pub mod transparency;

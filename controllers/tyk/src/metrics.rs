@@ -16,8 +16,12 @@ use reconcile_kit::metrics::{FloatGauge, Metrics};
 
 use crate::verdict::Mode;
 
-/// Marks a span as failed. The span must declare the fields `otel.status_code` and `error.class`.
-pub fn mark_span_failed(span: &tracing::Span, class: &'static str) {
+/// The target of the spans that exist only for traces. They have the level DEBUG, so they cost nothing without a collector.
+pub const TRACE_TARGET: &str = "routewright_tyk::traces";
+
+/// Marks a span as failed. The span must declare the fields `otel.status_code`, `error.class` and `error.message`.
+pub fn mark_span_failed(span: &tracing::Span, class: &'static str, message: &str) {
+    span.record("error.message", message);
     span.record("otel.status_code", "ERROR");
     span.record("error.class", class);
 }

@@ -132,6 +132,9 @@ pub fn start(format: Format, level: &str, traces: Option<&Traces>) -> Result<Lev
         Some(traces) => registry.with(traces.layer()).try_init(),
     };
     started.map_err(|error| Failure::other(format!("logging: {error}")))?;
+    for warning in traces.iter().flat_map(|traces| &traces.warnings) {
+        tracing::warn!("{warning}");
+    }
     Ok(Level {
         handle,
         text: Arc::new(Mutex::new(level.trim().to_owned())),

@@ -373,6 +373,7 @@ impl RunArgs {
                 has_policies: self.enable_tyk_policies,
             },
             cluster: cluster.map(str::to_owned),
+            vitals_interval: Some(controllers::vitals::INTERVAL),
             planes: PlaneDefaults {
                 search_domain: find_cluster_domain().map(str::to_owned),
                 dns_service: find_dns_service(),

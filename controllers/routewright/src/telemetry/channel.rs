@@ -4,12 +4,34 @@ use std::{io, net::SocketAddr, time::Duration, vec};
 
 use hyper_util::client::legacy::connect::{HttpConnector, dns::Name};
 use reconcile_kit::http::lookup_host;
-use tonic::transport::{Channel, ClientTlsConfig, Endpoint, Error};
+use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Error, Identity};
+
+/// The PEM files of an encrypted connection.
+#[derive(Default)]
+pub(super) struct TlsFiles {
+    /// Trusted in addition to the system's roots.
+    pub(super) authorities: Vec<Vec<u8>>,
+    /// The client's certificate, followed by its key.
+    pub(super) identity: Option<Vec<u8>>,
+}
+
+impl TlsFiles {
+    fn to_config(&self) -> ClientTlsConfig {
+        let authorities = self.authorities.iter().map(Certificate::from_pem);
+        let config = ClientTlsConfig::new()
+            .with_enabled_roots()
+            .ca_certificates(authorities);
+        match &self.identity {
+            Some(pem) => config.identity(Identity::from_pem(pem, pem)),
+            None => config,
+        }
+    }
+}
 
 /// Returns a channel that connects when it is first used. `endpoint` may lack its scheme.
 pub(super) fn open_channel(
     endpoint: &str,
-    tls: Option<ClientTlsConfig>,
+    tls: Option<&TlsFiles>,
     timeout: Duration,
 ) -> Result<Channel, Error> {
     let scheme = match tls {
@@ -22,7 +44,7 @@ pub(super) fn open_channel(
         return Ok(target.connect_lazy());
     }
     if let Some(tls) = tls {
-        target = target.tls_config(tls)?;
+        target = target.tls_config(tls.to_config())?;
     }
     let mut connector = HttpConnector::new_with_resolver(tower::service_fn(resolve));
     connector.enforce_http(false);

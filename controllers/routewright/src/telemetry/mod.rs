@@ -1,6 +1,8 @@
 //! The operator's metric names and traces. No decision of a controller lives here.
 
 mod channel;
+mod conventions;
+mod over_http;
 pub mod traces;
 
 use prometheus_client::metrics::{family::Family, gauge::Gauge};
@@ -34,6 +36,7 @@ pub fn metric_names() -> Vec<String> {
     routewright_tyk::controllers::managed::PlaneGauge::new(&metrics);
     routewright_tyk::controllers::memory_gauge::MemoryGauge::new(&metrics);
     routewright_tyk::controllers::status_gauges::StatusGauges::new(&metrics);
+    routewright_tyk::controllers::vitals::Vitals::new(&metrics);
     export_process_metrics(&metrics, "", "");
     metrics.names()
 }

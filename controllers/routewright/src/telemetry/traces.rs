@@ -1,5 +1,5 @@
-//! Traces over OTLP/gRPC, set up by the variables that OpenTelemetry's specification names. One trace per reconcile; its
-//! children are the calls to the API server and to Garage. Nothing is installed where no endpoint is named.
+//! Traces over OTLP, set up by the variables that OpenTelemetry's specification names. One trace per reconcile; its
+//! children are the calls to the API server, Garage and Tyk. Nothing is installed where no endpoint is named.
 
 use std::{
     error::Error as _,
@@ -11,10 +11,7 @@ use opentelemetry::{
     Context, KeyValue, TraceId,
     trace::{Link, SpanKind, TraceContextExt, TracerProvider},
 };
-use opentelemetry_otlp::{
-    ExporterBuildError, OTEL_EXPORTER_OTLP_TIMEOUT_DEFAULT, SpanExporter as OtlpExporter, WithTonicConfig,
-    tonic_types::transport::{Certificate, ClientTlsConfig},
-};
+use opentelemetry_otlp::{OTEL_EXPORTER_OTLP_TIMEOUT_DEFAULT, SpanExporter as OtlpExporter, WithTonicConfig};
 use opentelemetry_sdk::{
     Resource,
     error::OTelSdkResult,
@@ -28,10 +25,16 @@ use tracing::{Subscriber, level_filters::LevelFilter};
 use tracing_opentelemetry::OpenTelemetrySpanExt;
 use tracing_subscriber::{Layer, filter::Targets, registry::LookupSpan};
 
-use super::channel::open_channel;
+use super::{
+    channel::{TlsFiles, open_channel},
+    conventions::complete_span,
+    over_http::{HttpExporter, parse_headers},
+};
 
 /// Name of the span that every trace begins with.
 const ROOT: &str = "reconcile";
+/// Each also exists with the prefix `parentbased_`.
+const SAMPLERS: [&str; 3] = ["always_on", "always_off", "traceidratio"];
 /// The time limit of the last flush.
 const FLUSH_LIMIT: Duration = Duration::from_secs(3);
 
@@ -51,14 +54,6 @@ pub fn endpoint(env: Env<'_>) -> Result<Option<String>, String> {
     if env("OTEL_SDK_DISABLED").is_some_and(|value| value.eq_ignore_ascii_case("true")) {
         return Ok(None);
     }
-    let of_traces = |name: &str| {
-        let (own, shared) = (
-            format!("OTEL_EXPORTER_OTLP_TRACES_{name}"),
-            format!("OTEL_EXPORTER_OTLP_{name}"),
-        );
-        let found = |name: String| env(&name).map(|value| (name, value));
-        found(own).or_else(|| found(shared))
-    };
     match env("OTEL_TRACES_EXPORTER").as_deref() {
         None | Some("otlp") => {}
         Some("none") => return Ok(None),
@@ -68,16 +63,71 @@ pub fn endpoint(env: Env<'_>) -> Result<Option<String>, String> {
             ));
         }
     }
-    let Some((_, endpoint)) = of_traces("ENDPOINT") else {
+    let Some((name, endpoint)) = find_variable(env, "ENDPOINT") else {
         return Ok(None);
     };
-    if let Some((name, protocol)) = of_traces("PROTOCOL").filter(|(_, protocol)| protocol != "grpc") {
-        return Err(format!(
-            "{name} {protocol:?}: only grpc is built in; point {} at the collector's gRPC port (4317)",
-            strip_user(&endpoint)
+    if !uses_http(env)? {
+        return Ok(Some(endpoint));
+    }
+    let scheme = match endpoint.split_once("://") {
+        Some(_) => "",
+        None if is_encrypted(&endpoint, env) => "https://",
+        None => "http://",
+    };
+    // The variable of all signals holds a base URL.
+    Ok(Some(if name == "OTEL_EXPORTER_OTLP_ENDPOINT" {
+        format!("{scheme}{}/v1/traces", endpoint.trim_end_matches('/'))
+    } else {
+        format!("{scheme}{endpoint}")
+    }))
+}
+
+/// Returns the name and the value of the exporter's variable for traces, or else of that for all signals.
+fn find_variable(env: Env<'_>, suffix: &str) -> Option<(String, String)> {
+    let names = ["TRACES_", ""].map(|signal| format!("OTEL_EXPORTER_OTLP_{signal}{suffix}"));
+    names
+        .into_iter()
+        .find_map(|name| env(&name).map(|value| (name, value)))
+}
+
+fn uses_http(env: Env<'_>) -> Result<bool, String> {
+    let Some((name, protocol)) = find_variable(env, "PROTOCOL") else {
+        return Ok(false);
+    };
+    match protocol.to_ascii_lowercase().as_str() {
+        "grpc" => Ok(false),
+        "http/protobuf" | "http/json" => Ok(true),
+        _ => Err(format!("{name} {protocol:?}: use grpc or http/protobuf")),
+    }
+}
+
+/// Describes each variable whose value has no effect.
+fn list_ignored(env: Env<'_>) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if let Some(sampler) = env("OTEL_TRACES_SAMPLER")
+        && !SAMPLERS.contains(&sampler.strip_prefix("parentbased_").unwrap_or(&sampler))
+    {
+        let known = SAMPLERS.join(", ");
+        warnings.push(format!(
+            "OTEL_TRACES_SAMPLER {sampler:?} is unknown, so every reconcile is traced; use one of {known}"
         ));
     }
-    Ok(Some(endpoint))
+    if let Some(ratio) = env("OTEL_TRACES_SAMPLER_ARG")
+        && !ratio.parse().is_ok_and(|ratio: f64| (0.0..=1.0).contains(&ratio))
+    {
+        warnings.push(format!(
+            "OTEL_TRACES_SAMPLER_ARG {ratio:?} must be a number from 0 to 1"
+        ));
+    }
+    if let Some((name, _)) = find_variable(env, "PROTOCOL").filter(|(_, value)| value == "http/json") {
+        warnings.push(format!(
+            "{name} is http/json; traces go to the same URL as http/protobuf"
+        ));
+    }
+    if let Err(why) = read_identity(env) {
+        warnings.push(format!("{why}; traces are sent without a client certificate"));
+    }
+    warnings
 }
 
 /// Whether the exporter uses TLS. Without a scheme it does, unless the variable `INSECURE` is true.
@@ -112,6 +162,8 @@ pub struct Traces {
     tracer: SdkTracer,
     /// The collector's endpoint, for the log.
     pub endpoint: String,
+    /// The variables without effect, for the log, which starts later.
+    pub warnings: Vec<String>,
 }
 
 impl Traces {
@@ -125,33 +177,21 @@ impl Traces {
             return Ok(None);
         };
         let redacted = strip_user(&endpoint);
-        let tls = is_encrypted(&endpoint, env).then(|| build_tls_config(env, extra_ca));
-        let channel = open_channel(&endpoint, tls.transpose()?, read_timeout(env)).map_err(|error| {
-            format!(
-                "OTEL_EXPORTER_OTLP_*: {redacted}: {}",
-                error.source().unwrap_or(&error)
-            )
-        })?;
-        let exporter = OtlpExporter::builder().with_tonic().with_channel(channel);
-        // Everything else that has a variable is read by the exporter itself.
-        let exporter = exporter
-            .build()
-            .map_err(|error: ExporterBuildError| format!("OTEL_EXPORTER_OTLP_*: {error}"))?;
-        let exporter = Telling {
-            inner: exporter,
-            endpoint: redacted.clone(),
-            broken: AtomicBool::new(false),
-        };
+        let tls = is_encrypted(&endpoint, env)
+            .then(|| read_tls_files(env, extra_ca))
+            .transpose()?;
+        let processor = start_export(env, &endpoint, tls)
+            .map_err(|why| format!("OTEL_EXPORTER_OTLP_*: {redacted}: {why}"))?;
         let provider = SdkTracerProvider::builder()
             .with_sampler(OnlyReconciles(Config::default().sampler))
             .with_resource(describe_process(env))
-            // The exporter has its own thread and drops spans when its queue is full.
-            .with_span_processor(BatchSpanProcessor::builder(exporter).build())
+            .with_span_processor(processor)
             .build();
         Ok(Some(Self {
             tracer: provider.tracer("routewright"),
             provider,
             endpoint: redacted,
+            warnings: list_ignored(env),
         }))
     }
 
@@ -164,6 +204,7 @@ impl Traces {
         let wanted = Targets::new()
             .with_target("reconcile_kit", LevelFilter::INFO)
             .with_target("routewright", LevelFilter::INFO)
+            .with_target(routewright_tyk::metrics::TRACE_TARGET, LevelFilter::DEBUG)
             // The rest of kube_client logs bodies of answers, and those may be Secrets.
             .with_target("kube_client::client::builder", LevelFilter::DEBUG);
         tracing_opentelemetry::layer()
@@ -187,22 +228,66 @@ impl Traces {
     }
 }
 
-/// Trusts the system's roots and the extra certificates.
-fn build_tls_config(env: Env<'_>, extra_ca: Option<&[u8]>) -> Result<ClientTlsConfig, String> {
-    let mut tls = ClientTlsConfig::new().with_enabled_roots();
-    if let Some(pem) = extra_ca {
-        tls = tls.ca_certificate(Certificate::from_pem(pem));
+fn start_export(env: Env<'_>, endpoint: &str, tls: Option<TlsFiles>) -> Result<BatchSpanProcessor, String> {
+    let timeout = read_timeout(env);
+    if uses_http(env)? {
+        let (name, text) = find_variable(env, "HEADERS").unwrap_or_default();
+        let headers =
+            parse_headers(&text).ok_or_else(|| format!("{name} must have the form name=value,name=value"))?;
+        let exporter = HttpExporter::new(endpoint, &headers, &tls.unwrap_or_default(), timeout)?;
+        return Ok(start_batching(exporter, endpoint));
     }
-    for name in [
+    let channel = open_channel(endpoint, tls.as_ref(), timeout)
+        .map_err(|error| error.source().unwrap_or(&error).to_string())?;
+    // This exporter reads the headers itself.
+    let exporter = OtlpExporter::builder().with_tonic().with_channel(channel).build();
+    Ok(start_batching(
+        exporter.map_err(|error| error.to_string())?,
+        endpoint,
+    ))
+}
+
+/// The processor has its own thread, and drops spans when its queue is full.
+fn start_batching(inner: impl SpanExporter + 'static, endpoint: &str) -> BatchSpanProcessor {
+    let exporter = Telling {
+        inner,
+        endpoint: strip_user(endpoint),
+        broken: AtomicBool::new(false),
+    };
+    BatchSpanProcessor::builder(exporter).build()
+}
+
+fn read_file((name, path): (String, String)) -> Result<Vec<u8>, String> {
+    std::fs::read(&path).map_err(|error| format!("{name} {path}: {error}"))
+}
+
+fn read_identity(env: Env<'_>) -> Result<Option<Vec<u8>>, String> {
+    let [certificate, key] = ["CERTIFICATE", "KEY"].map(|part| find_variable(env, &format!("CLIENT_{part}")));
+    match (certificate, key) {
+        (Some(certificate), Some(key)) => Ok(Some([read_file(certificate)?, read_file(key)?].join(&b'\n'))),
+        (Some((name, _)), None) | (None, Some((name, _))) => {
+            Err(format!("{name}: set both the client's certificate and its key"))
+        }
+        (None, None) => Ok(None),
+    }
+}
+
+fn read_tls_files(env: Env<'_>, extra_ca: Option<&[u8]>) -> Result<TlsFiles, String> {
+    let names = [
         "OTEL_EXPORTER_OTLP_TRACES_CERTIFICATE",
         "OTEL_EXPORTER_OTLP_CERTIFICATE",
-    ] {
-        if let Some(file) = env(name) {
-            let pem = std::fs::read(&file).map_err(|error| format!("{name} {file}: {error}"))?;
-            return Ok(tls.ca_certificate(Certificate::from_pem(pem)));
-        }
-    }
-    Ok(tls)
+    ];
+    let named = names
+        .into_iter()
+        .find_map(|name| Some(read_file((name.to_owned(), env(name)?))));
+    Ok(TlsFiles {
+        authorities: extra_ca
+            .map(Vec::from)
+            .into_iter()
+            .chain(named.transpose()?)
+            .collect(),
+        identity: read_identity(env).unwrap_or_default(),
+    })
 }
 
 /// Describes this process. The environment overrides our defaults.
@@ -258,7 +343,7 @@ impl ShouldSample for OnlyReconciles {
     }
 }
 
-/// Logs once when the collector fails, and once when it recovers.
+/// Completes the spans. Logs once when the collector fails, and once when it recovers.
 #[derive(Debug)]
 struct Telling<E> {
     inner: E,
@@ -268,6 +353,7 @@ struct Telling<E> {
 
 impl<E: SpanExporter> SpanExporter for Telling<E> {
     async fn export(&self, batch: Vec<SpanData>) -> OTelSdkResult {
+        let batch = batch.into_iter().flat_map(complete_span).collect();
         let result = self.inner.export(batch).await;
         let was_broken = self.broken.swap(result.is_err(), Ordering::AcqRel);
         match &result {
@@ -349,8 +435,12 @@ mod tests {
         let at = ("OTEL_EXPORTER_OTLP_ENDPOINT", "http://user:hidden@collector:4318");
         for (variable, value, said) in [
             ("OTEL_TRACES_EXPORTER", "zipkin", "otlp and none"),
-            ("OTEL_EXPORTER_OTLP_PROTOCOL", "http/protobuf", "only grpc"),
-            ("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL", "http/json", "only grpc"),
+            ("OTEL_EXPORTER_OTLP_PROTOCOL", "thrift", "grpc or http/protobuf"),
+            (
+                "OTEL_EXPORTER_OTLP_TRACES_PROTOCOL",
+                "http",
+                "grpc or http/protobuf",
+            ),
         ] {
             let error = endpoint(&with(&[at, (variable, value)])).unwrap_err();
             assert!(

@@ -254,7 +254,7 @@ fn a_variable_of_opentelemetry_that_cannot_be_used_is_named() {
     let folder = Folder::new();
     let config = folder.kubeconfig("http://127.0.0.1:9");
     for (variable, value) in [
-        ("OTEL_EXPORTER_OTLP_PROTOCOL", "http/protobuf"),
+        ("OTEL_EXPORTER_OTLP_PROTOCOL", "thrift"),
         ("OTEL_EXPORTER_OTLP_CERTIFICATE", "/nowhere.pem"),
         ("OTEL_EXPORTER_OTLP_ENDPOINT", "http://a b"),
         ("OTEL_TRACES_EXPORTER", "console"),

@@ -152,7 +152,7 @@ fn tyk_model() -> String {
 #[test]
 fn every_reason_of_gateway_api_on_tyk_is_explained_and_no_other() {
     // given the words in CamelCase of the model and the controllers that are neither kinds nor values of fields
-    const OTHER: [&str; 40] = [
+    const OTHER: [&str; 42] = [
         "API",
         "AllowInsecureFallback",
         "AllowValidOnly",
@@ -193,9 +193,12 @@ fn every_reason_of_gateway_api_on_tyk_is_explained_and_no_other() {
         // Names of headers.
         "Host",
         "Origin",
+        "Upgrade",
         "Vary",
         // Names in Debug output.
         "WantedApi",
+        // The text below the table of Gateways explains this one, and the scenario `incidents` brings it about.
+        "RedisUnreachable",
     ];
     const TYPES: [&str; 4] = ["Accepted", "Programmed", "ResolvedRefs", "SupportedVersion"];
     let source = tyk_model();

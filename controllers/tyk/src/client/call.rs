@@ -19,6 +19,8 @@ pub(super) struct Call<'a> {
     pub(super) body: Option<(&'a str, &'a [u8])>,
     /// The call changes Tyk, so each attempt needs the lease.
     pub(super) writes: bool,
+    /// The request has no credential.
+    pub(super) is_anonymous: bool,
     /// The id of the document that the call changes.
     pub(super) changes: Option<&'a str>,
     /// One attempt may take as long as the whole operation.
@@ -41,6 +43,7 @@ impl<'a> Call<'a> {
             key: None,
             query: &[],
             body: None,
+            is_anonymous: false,
             changes: None,
             long: false,
             repeat: true,

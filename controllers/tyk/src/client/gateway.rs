@@ -243,6 +243,17 @@ impl TykClient for GatewayClient {
         !answer.is_ok_and(|answer| answer.status == 503 && !answer.contains("redis"))
     }
 
+    /// Sends no credential: if the gateway has another `health_check_endpoint_name`, a route may serve this path.
+    async fn reaches_redis(&self) -> Result<Option<bool>, TykError> {
+        let mut call = Call::new("hello", Method::GET, "/hello");
+        (call.repeat, call.is_anonymous, call.tolerated) = (false, true, Some("redis"));
+        let answer = self.http.call(&call, self.http.deadline()).await?;
+        let health: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
+        Ok(health
+            .pointer("/details/redis/status")
+            .map(|status| status != "fail"))
+    }
+
     /// Notifies the other nodes through Redis, which answers at once, then asks this node to reload and waits for it. The
     /// node merges the requests within its one-second tick, so it reloads once. Replicas that get their own writes are not
     /// notified: they would load half of a batch.

@@ -34,7 +34,11 @@ use super::{
     list::{MAX_LIST_BYTES, Parse, parse_list},
     pools::ReloadLimits,
 };
-use crate::{metrics::TykMeter, verdict::Mode};
+use crate::{
+    metrics::{TRACE_TARGET, TykMeter, mark_span_failed},
+    phrases::{CHECK_CREDENTIAL, TIMED_OUT},
+    verdict::Mode,
+};
 
 /// The longest text of an answer that goes into a message, in characters.
 const MAX_QUOTE: usize = 300;
@@ -238,6 +242,7 @@ impl Http {
     /// Makes a call, and retries it where that may help.
     pub(super) async fn call(&self, call: &Call<'_>, until: Deadline) -> Result<HttpReply, TykError> {
         let span = tracing::debug_span!(
+            target: TRACE_TARGET,
             "tyk",
             otel.name = call.verb,
             otel.kind = "client",
@@ -246,10 +251,12 @@ impl Http {
             server.address = self.base.host_str().unwrap_or_default(),
             http.response.status_code = tracing::field::Empty,
             otel.status_code = tracing::field::Empty,
+            error.class = tracing::field::Empty,
+            error.message = tracing::field::Empty,
         );
         let outcome = self.retry(call, until).instrument(span.clone()).await;
-        if outcome.is_err() {
-            span.record("otel.status_code", "ERROR");
+        if let Err(error) = &outcome {
+            mark_span_failed(&span, error.class.label(), &error.message);
         }
         outcome
     }
@@ -281,7 +288,7 @@ impl Http {
                 Ok(Err(failure)) => failure,
                 Err(_) => {
                     self.meter.request(self.mode, call.verb, 0);
-                    (self.error(Unreachable, call, "no whole answer in time"), None)
+                    (self.error(Unreachable, call, TIMED_OUT), None)
                 }
             };
             let again = failure.class == Busy || (call.repeat && failure.is_transient());
@@ -304,8 +311,10 @@ impl Http {
         let mut request = self
             .client
             .request(call.method.clone(), join_url(base, &path, call.query))
-            .header(self.header.clone(), self.credential.header())
             .header(ACCEPT, "application/json");
+        if !call.is_anonymous {
+            request = request.header(self.header.clone(), self.credential.header());
+        }
         if self.dial.is_some() {
             request = request.header(HOST, self.base.authority());
         }
@@ -335,7 +344,7 @@ impl Http {
         if !matches!(status.as_u16(), 502 | 504) {
             self.count_unanswered(call, -1);
         }
-        tracing::Span::current().record("http.response.status_code", status.as_u16());
+        tracing::Span::current().record("http.response.status_code", i64::from(status.as_u16()));
         let asked = retry_after(&response);
         let target = redirect_target(&response).unwrap_or("nowhere");
         let to = describe_redirect(&self.credential.scrub(&call.scrub(target)));
@@ -406,7 +415,12 @@ impl Http {
                     .iter()
                     .any(|words| answer.contains(words))));
         if denied {
-            return self.quote(Denied, call, answer, "; check the credential (auth, TYK_AUTH)");
+            return self.quote(
+                Denied,
+                call,
+                answer,
+                &format!("; {CHECK_CREDENTIAL} (auth, TYK_AUTH)"),
+            );
         }
         if answer.status == 404 {
             let hint = "; this does not look like Tyk's API, check url (TYK_URL) and mode (TYK_MODE)";
@@ -453,6 +467,7 @@ fn extract_message(body: &[u8]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::client::{TykClient, gateway::GatewayClient};
 
     #[test]
     fn what_tyk_says_is_one_short_line() {
@@ -487,7 +502,6 @@ mod tests {
 
     /// Lists the APIs of a gateway that always sends this reply, and returns the error's message.
     async fn list_with_reply(status: u16, location: &'static str, bytes: usize) -> String {
-        use crate::client::{TykClient, gateway::GatewayClient};
         let wire: Wire = std::sync::Arc::new(move |_| {
             let reply = ::http::Response::builder()
                 .status(status)
@@ -497,6 +511,10 @@ mod tests {
                 .unwrap()
                 .into())))
         });
+        connect_through(wire).list().await.err().unwrap().message
+    }
+
+    fn connect_through(wire: Wire) -> GatewayClient {
         let limits = Limits {
             body: 1000,
             ..Limits::default()
@@ -509,7 +527,22 @@ mod tests {
             insecure: false,
         };
         let client = GatewayClient::new(&pools, &access, std::sync::Arc::new(|| true), TykMeter::default());
-        client.unwrap().list().await.err().unwrap().message
+        client.unwrap()
+    }
+
+    #[tokio::test]
+    async fn the_health_check_reads_the_state_of_redis_and_sends_no_credential() {
+        for (body, expected) in [
+            (r#"{"details":{"redis":{"status":"pass"}}}"#, Some(true)),
+            (r#"{"details":{"redis":{"status":"fail"}}}"#, Some(false)),
+            ("the page of a backend", None),
+        ] {
+            let client = connect_through(std::sync::Arc::new(move |request| {
+                assert!(request.headers().values().all(|value| value != "top-secret?1"));
+                Box::pin(std::future::ready(Ok(::http::Response::new(body).into())))
+            }));
+            assert_eq!(client.reaches_redis().await, Ok(expected));
+        }
     }
 
     #[tokio::test(start_paused = true)]

@@ -189,6 +189,11 @@ pub trait TykClient: Send + Sync + 'static {
         true
     }
 
+    /// Asks an open-source gateway whether it reaches its Redis; `None` if the answer does not say. Fails without an answer.
+    async fn reaches_redis(&self) -> Result<Option<bool>, TykError> {
+        Ok(None)
+    }
+
     /// Reads the configuration of an open-source gateway; null for any other Tyk. Call this only if the gateway is known to have
     /// `enable_config_inspection`: otherwise a route may serve the path, and its backend would get the credential.
     async fn read_configuration(&self) -> Result<Value, TykError> {

@@ -19,6 +19,7 @@ use super::{
     replicas::report_replicas,
     report::{AWAIT_ROUTES, report_without_status, to_note},
     start::await_start,
+    vitals::{REDIS_CONNECTED, Vitals},
 };
 use crate::{
     index::{Answer, Index, WatchedGateway},
@@ -40,6 +41,7 @@ pub const CONTRACT: StatusContract = StatusContract {
         crate::model::MEMORY_LOW,
         REPLICAS_IN_SYNC,
         RECONCILED,
+        REDIS_CONNECTED,
     ],
     fields: &["addresses", "listeners", "attachedListenerSets"],
     mode: StatusMode::Force,
@@ -51,7 +53,12 @@ const LISTENER_LIMITS: Limits = Limits {
     conditions: 8,
 };
 
-pub(super) struct GatewayController(pub Index, pub Arc<Fleets>, pub Handshakes);
+pub(super) struct GatewayController {
+    pub index: Index,
+    pub sync: Arc<Fleets>,
+    pub handshakes: Handshakes,
+    pub vitals: Vitals,
+}
 
 impl Controller for GatewayController {
     type Object = WatchedGateway;
@@ -60,7 +67,7 @@ impl Controller for GatewayController {
     const NAME: &'static str = "tyk-gateway";
 
     async fn plan(&self, request: &Request<WatchedGateway>) -> Result<Plan<Self::Plan>, ReconcileError> {
-        Ok(Plan::new(self.0.gateway(&request.object.key())))
+        Ok(Plan::new(self.index.gateway(&request.object.key())))
     }
 
     fn report(&self, object: &WatchedGateway, end: End<'_, Self>) -> Report {
@@ -94,13 +101,14 @@ impl Controller for GatewayController {
         let key = object.key();
         let ports = (&key, gateway.ports.find_served());
         let listeners = self
-            .2
+            .handshakes
             .judge_listeners(&mut report, object, ports, &gateway.listeners);
-        let connection = self.0.gateway_connection(&key);
+        let connection = self.index.gateway_connection(&key);
         if let Some(connection) = connection.as_ref().filter(|_| gateway.demands_certificates) {
-            await_closed_ports(&mut report, object, &self.0, connection);
+            await_closed_ports(&mut report, object, &self.index, connection);
         }
-        report_replicas(&mut report, object, &self.1, connection.as_slice());
+        report_replicas(&mut report, object, &self.sync, connection.as_slice());
+        self.vitals.report_redis(&mut report, &key);
         if matches!(gateway.demand, PlaneDemand::Deploy(_)) {
             await_start(&mut report, object.conditions(), Timestamp::now());
         }

@@ -2,9 +2,10 @@
 //!
 //! | files | job |
 //! |---|---|
-//! | `gatewayclass`, `gateway`, `listenerset`, `backend_tls`, `definition`, `authentication_filter` | write the status of one kind each |
+//! | `gatewayclass`, `gateway`, `listenerset`, `backend_tls`, `definition`, `authentication_filter`, `limit_filter` | write the status of one kind each |
 //! | `httproute`, `ports`, `access` | write the APIs of routes, the APIs of Gateways, and policies and keys to Tyk |
 //! | `connectivity` | probes the connection of each OperatorContext |
+//! | `vitals` | asks each Tyk whether it serves, and whether it reaches its Redis |
 //! | `managed` | runs a Tyk for a Gateway |
 //! | `report`, `handshakes`, `last_served`, `replicas`, `start` | build the reports, and add what the model cannot know |
 //! | `status_gauges`, `certificate_gauge` | turn statuses and certificates into metrics |
@@ -26,6 +27,7 @@ pub mod httproute;
 mod indexed_routes;
 mod key_sets;
 pub mod last_served;
+mod limit_filter;
 mod listenerset;
 pub mod managed;
 pub mod memory_gauge;
@@ -38,6 +40,7 @@ mod start;
 pub mod status_gauges;
 mod tyk_access;
 mod tyk_finder;
+pub mod vitals;
 mod wiring;
 
 pub use handshakes::{CERTIFICATE_EXPIRED, KEY_UNSUPPORTED};

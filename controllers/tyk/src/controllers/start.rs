@@ -33,7 +33,7 @@ fn is_wait(condition: &Condition) -> bool {
 }
 
 /// Returns how long a live condition has had this status.
-fn find_age(
+pub(super) fn find_age(
     live: &[LiveCondition],
     type_: &str,
     status: ConditionStatus,

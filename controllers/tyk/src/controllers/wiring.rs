@@ -25,6 +25,7 @@ use super::{
     httproute::{self, RouteController, RouteEffects, RouteKind},
     indexed_routes::IndexedRoutes,
     key_sets::KeySetChecker,
+    limit_filter::{self, LimitFilterController},
     listenerset::{self, ListenerSetController},
     managed::{self, ManagedController, PlaneGauge},
     memory_gauge::MemoryGauge,
@@ -33,6 +34,7 @@ use super::{
     status_gauges::StatusGauges,
     tyk_access::{NewReach, Reach},
     tyk_finder::TykFinder,
+    vitals::{Vitals, VitalsMonitor},
 };
 use crate::{
     Settings,
@@ -40,7 +42,8 @@ use crate::{
     index::{
         Answer, Caches, Feeding, Index, Watched,
         cached::{
-            DEFINITIONS, FILTERS, GrpcMarker, Marker, PolicyMarker, SetMarker, WatchedContext, WatchedSecret,
+            DEFINITIONS, FILTERS, GrpcMarker, LIMIT_FILTERS, Marker, PolicyMarker, SetMarker, WatchedContext,
+            WatchedSecret,
         },
         watches::REQUIRED,
     },
@@ -80,6 +83,8 @@ pub struct Options {
     pub record: Option<Key>,
     /// The defaults of managed data planes.
     pub planes: managed::PlaneDefaults,
+    /// The time between two checks of each Tyk and its Redis; `None` checks nothing.
+    pub vitals_interval: Option<Duration>,
 }
 
 /// Registers the index and the controllers. While the flags are off, they send no request.
@@ -136,6 +141,7 @@ pub fn register(mut operator: Operator, options: &Options, reach: NewReach) -> O
         let on_policy = routes.follow_policies(&wiring.caches);
         operator = access.register(operator, on_policy, move |changed| routes.enqueue(changed));
         operator = wiring.register_filters(operator, sync);
+        operator = wiring.register_limit_filters(operator);
     }
     operator = wiring.register_http_routes(operator, effects, places);
     wiring.register_definitions(operator)
@@ -267,12 +273,19 @@ impl Wiring<'_> {
         }
     }
 
-    fn register_gateways(&self, operator: Operator, sync: &Arc<Fleets>) -> Operator {
-        let builder = operator.controller(GatewayController(
-            self.index.clone(),
-            Arc::clone(sync),
-            self.handshakes.clone(),
-        ));
+    fn register_gateways(&self, mut operator: Operator, sync: &Arc<Fleets>) -> Operator {
+        let vitals = Vitals::new(&self.context.metrics);
+        if let Some(interval) = self.options.vitals_interval.filter(|_| self.options.enabled) {
+            let monitor = VitalsMonitor::new(&vitals, &self.index, &self.caches, sync);
+            let queue = self.context.queue::<GatewayController>();
+            operator = operator.task(monitor.run(interval, move |gateway| enqueue(&queue, [gateway])));
+        }
+        let builder = operator.controller(GatewayController {
+            index: self.index.clone(),
+            sync: Arc::clone(sync),
+            handshakes: self.handshakes.clone(),
+            vitals,
+        });
         self.attach_to_index(builder, &self.caches.gateways)
             .status_interval(GATEWAY_STATUS_INTERVAL)
             .status(gateway::CONTRACT)
@@ -346,6 +359,17 @@ impl Wiring<'_> {
         self.attach_to_index(operator.controller(FilterController(self.index.clone())), filters)
             .effects(effects)
             .status(authentication_filter::CONTRACT)
+    }
+
+    fn register_limit_filters(&self, operator: Operator) -> Operator {
+        let (index, filters) = (&self.index, &self.caches.limit_filters);
+        let queue = self.context.queue::<LimitFilterController>();
+        index.listen(Box::new(move |changes| enqueue(&queue, &changes.limit_filters)));
+        let report =
+            authentication_filter::report_readable(self.context.clone(), filters.clone(), index.clone());
+        let operator = operator.presence(Origin::Crd, &[LIMIT_FILTERS]).task(report);
+        self.attach_to_index(operator.controller(LimitFilterController(index.clone())), filters)
+            .status(limit_filter::CONTRACT)
     }
 
     fn register_data_planes(&self, operator: Operator) -> Operator {

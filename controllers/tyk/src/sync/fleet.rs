@@ -23,6 +23,7 @@ use super::{
     roster::Standing,
     shared::Seams,
     status::{Quorum, judge},
+    trace::JobTraces,
 };
 use crate::{client::TykError, objects::Key, translate::Owner, verdict::Connection};
 
@@ -48,6 +49,7 @@ pub(super) struct Fleet {
     pub(super) wake: Notify,
     /// Wakes the reconciles that wait for an answer.
     pub(super) progress: watch::Sender<()>,
+    pub(super) traces: JobTraces,
     has_ended: AtomicBool,
     state: Mutex<FleetState>,
 }
@@ -150,6 +152,7 @@ impl Fleet {
             term_began,
             wake: Notify::new(),
             progress: watch::Sender::new(()),
+            traces: JobTraces::default(),
             has_ended: AtomicBool::new(false),
             state: Mutex::new(state),
         }

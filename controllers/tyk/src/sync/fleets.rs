@@ -20,9 +20,11 @@ use super::{
     roster::{Discovery, Standing},
     shared::{Outside, Seams},
     supervisor::supervise,
+    trace::{create_span, record_result},
 };
 use crate::{
     client::{Bundle, TykClient, TykError, http::MayWrite},
+    metrics::mark_span_failed,
     objects::Key,
     verdict::{CertificateUse, Connection, Mode},
 };
@@ -146,7 +148,7 @@ impl Fleets {
         Ok(fleet)
     }
 
-    fn find(&self, connection: &Connection) -> Option<Arc<Fleet>> {
+    pub(super) fn find(&self, connection: &Connection) -> Option<Arc<Fleet>> {
         Some(Arc::clone(&self.fleets.lock().get(&FleetKey::of(connection))?.0))
     }
 
@@ -183,12 +185,27 @@ impl Fleets {
     /// Makes a job the desired state of its route, and waits for the answer of the members. Dropping the future ends only the
     /// wait. Handing in the same job again costs no request, unless it has failed.
     pub async fn submit(&self, connection: &Arc<Connection>, job: Job) -> Done {
+        let span = create_span("submit", connection, job.apis.len(), job.remove.len());
         let answer = async {
-            let fleet = self.open(connection)?;
+            let (fleet, route) = (self.open(connection)?, &job.owner.route);
+            let followed = fleet.traces.follow(route, &span);
             fleet.publish(connection, &job);
-            await_answer(&fleet, || fleet.take_answer(&job.owner.route)).await
+            if let Some(followed) = &followed {
+                for member in fleet.list_members() {
+                    let progress = member.progress();
+                    if progress.agenda.due.contains_key(route) {
+                        followed.record_wait(member.name());
+                    }
+                }
+            }
+            await_answer(&fleet, || fleet.take_answer(route)).await
         };
-        answer.await.unwrap_or_else(|error| job.fail(&error))
+        let done = answer.await.unwrap_or_else(|error| job.fail(&error));
+        if let Some(message) = record_result(&span, &done) {
+            // The cause of a reconcile that fails without a condition of its own.
+            tracing::Span::current().record("error.message", message);
+        }
+        done
     }
 
     /// Checks that a Tyk answers on the connection. Called before a route records its first ids there, so that the operator
@@ -199,11 +216,12 @@ impl Fleets {
         let Ok(fleet) = self.open(connection) else {
             return Ok(());
         };
-        let context = &connection.context;
+        let (context, span) = (&connection.context, create_span("reach", connection, 0, 0));
         let answer = await_answer(&fleet, || fleet.state().reach(context)).await;
         let mut state = fleet.state();
         answer
             .unwrap_or(Ok(()))
+            .inspect_err(|error| mark_span_failed(&span, error.class.label(), &error.message))
             .inspect_err(|_| drop(state.unreached.insert(route.clone(), context.clone())))
     }
 

@@ -6,6 +6,7 @@ use std::{sync::Arc, time::Duration};
 use super::{Fleets, LinkListener};
 use crate::{
     client::{TykClient, TykError, TykErrorClass, UNKNOWN_ID},
+    phrases::NO_ANSWER,
     verdict::Connection,
 };
 
@@ -21,12 +22,7 @@ impl Fleets {
     /// Asks for a document that does not exist. Only a Tyk that accepts the credential answers "not found" in its own words.
     pub(crate) async fn send_probe(&self, client: &dyn TykClient) -> Result<(), TykError> {
         let answer = tokio::time::timeout(PROBE_LIMIT, client.get(UNKNOWN_ID)).await;
-        let late = |_| {
-            TykError::new(
-                TykErrorClass::Unreachable,
-                format!("no answer within {PROBE_LIMIT:?}"),
-            )
-        };
+        let late = |_| TykError::new(TykErrorClass::Unreachable, format!("{NO_ANSWER} {PROBE_LIMIT:?}"));
         answer.map_err(late)?.map(drop)
     }
 

@@ -1,5 +1,5 @@
 //! A collector: an OTLP/gRPC receiver that keeps what it gets. No assertion about the product, but that no attribute is
-//! there twice.
+//! there twice, and no number is a text.
 
 use std::{
     collections::BTreeMap,
@@ -23,6 +23,15 @@ use tonic::{
     Request, Response, Status,
     transport::{Server, server::TcpIncoming},
 };
+
+const NUMBERS: [&str; 6] = [
+    "attempt",
+    "generation",
+    "http.status_code",
+    "http.response.status_code",
+    "tyk.apis",
+    "tyk.removals",
+];
 
 /// The data that the collector has received.
 #[derive(Clone, Default)]
@@ -94,7 +103,10 @@ impl Collector {
 
 pub(crate) fn attributes(list: &[KeyValue]) -> BTreeMap<String, String> {
     let text = |value: &KeyValue| match value.value.as_ref().and_then(|v| v.value.as_ref()) {
-        Some(Any::StringValue(text)) => text.clone(),
+        Some(Any::StringValue(text)) => {
+            assert!(!NUMBERS.contains(&value.key.as_str()), "{value:?}");
+            text.clone()
+        }
         Some(Any::IntValue(number)) => number.to_string(),
         other => format!("{other:?}"),
     };

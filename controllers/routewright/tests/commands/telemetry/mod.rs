@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use tonic::transport::{Identity, Server, ServerTlsConfig};
 
 mod collector;
+mod over_http;
 mod tyk;
 
 use crate::process::{Folder, LIMIT, Running, on_a_socket};
@@ -234,7 +235,11 @@ async fn each_reconcile_is_one_trace_with_its_calls_and_nothing_else_is_one() {
     }
     assert!(!said["object.uid"].is_empty());
     assert!(said["attempt"].parse::<u32>().is_ok(), "{said:?}");
-    assert!(children(&spans, made).all(|span| span.kind == SpanKind::Client as i32));
+    let others = children(&spans, made).filter(|span| span.kind != SpanKind::Client as i32);
+    assert_eq!(
+        Vec::from_iter(others.map(|span| &span.name)),
+        ["reconcile ingress-exposure"]
+    );
 
     // and: so is the call to a Garage that is not well, with its class and without its secrets
     let call = spans
@@ -249,6 +254,8 @@ async fn each_reconcile_is_one_trace_with_its_calls_and_nothing_else_is_one() {
     let said = attributes(&call.attributes);
     assert_eq!(said["http.response.status_code"], "503", "{said:?}");
     assert_eq!(said["error.class"], "unavailable");
+    assert_eq!(said["error.type"], "unavailable");
+    assert!(call.status.as_ref().unwrap().message.contains("503"), "{call:?}");
     assert_eq!(said["server.address"], "127.0.0.1");
     let sent = format!("{spans:?}");
     assert!(!sent.contains(TOKEN), "the token is in a span");

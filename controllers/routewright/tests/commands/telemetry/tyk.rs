@@ -2,6 +2,7 @@
 //! the exporter on and every byte kept that it sends.
 
 use fake_apiserver::ApiServer;
+use opentelemetry_proto::tonic::trace::v1::status::StatusCode;
 use serde_json::{Value, json};
 
 use super::{
@@ -65,6 +66,43 @@ async fn says(server: &ApiServer, name: &str, part: &str) {
         accepted(server, name).contains(part).then_some(())
     })
     .await;
+}
+
+fn check_steps_and_causes(spans: &[super::Span], log: &str) {
+    let lines = log.lines().filter(|line| line.contains("Tyk API removed"));
+    let mut ids = lines.map(|line| serde_json::from_str::<Value>(line).unwrap()["trace_id"].take());
+    let id = ids
+        .find(Value::is_string)
+        .expect("a removal with the id of its trace");
+    let trace = Vec::from_iter(spans.iter().filter(|span| id == hex::encode(&span.trace_id)));
+    for name in ["submit", "replica", "read"] {
+        assert!(
+            trace.iter().any(|span| span.name == name),
+            "no {name} in {trace:#?}"
+        );
+    }
+    for replica in trace.iter().filter(|span| span.name == "replica") {
+        let submit = trace
+            .iter()
+            .find(|span| span.span_id == replica.parent_span_id)
+            .unwrap();
+        assert!(
+            replica.end_time_unix_nano <= submit.end_time_unix_nano,
+            "{trace:#?}"
+        );
+    }
+    for span in spans {
+        if let Some(status) = span
+            .status
+            .as_ref()
+            .filter(|status| status.code() == StatusCode::Error)
+        {
+            assert!(
+                status.message.contains(' ') && attributes(&span.attributes).contains_key("error.type"),
+                "{span:?}"
+            );
+        }
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -175,6 +213,7 @@ async fn a_routes_life_with_a_credential_that_fails_and_one_that_works_sends_no_
                 ("127.0.0.1", "tyk/main")
             );
         }
+        check_steps_and_causes(&spans, &log);
         let sent = tap.bytes();
         let sent = String::from_utf8_lossy(&sent).into_owned();
         assert!(sent.contains("tyk-httproute"), "the tap hears what is sent");

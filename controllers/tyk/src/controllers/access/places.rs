@@ -18,6 +18,7 @@ use crate::{
     client::{TykError, TykErrorClass},
     controllers::{report::report_failure, tyk_finder::TykFinder},
     index::Index,
+    phrases::NOTHING_REMOVABLE,
     sync::Fleets,
     verdict::Connection,
 };
@@ -55,7 +56,7 @@ impl AccessPlaces {
             let (context, why) = (&place.context, error.message);
             let annotation = name_marker(&self.controller);
             let message = format!(
-                "nothing can be removed from the Tyk of OperatorContext {context}: {why}. Restore that context, or take {place} out of the annotation {annotation}"
+                "{NOTHING_REMOVABLE} from the Tyk of OperatorContext {context}: {why}. Restore that context, or take {place} out of the annotation {annotation}"
             );
             AccessFault::new("CleanupBlocked", message)
         })

@@ -7,17 +7,15 @@ use std::{
     sync::Arc,
 };
 
-use futures::FutureExt as _;
 use reconcile_kit::{
     Effects, ErrorClass, Outcome, OwnerPatch, ReconcileError, Request, Undone,
     events::{EventSink, reference},
     slot::Slot,
 };
-use tracing::Instrument as _;
 
 use super::{
     controller::{RouteController, RouteDone, RouteKind, RoutePlan},
-    jobs::{build_removal_job, build_task_job, create_span, list_untouched, redact_errors},
+    jobs::{build_removal_job, build_task_job, list_untouched, redact_errors},
     metadata::RouteMetadata,
     outcome::SyncResult,
     standbys::{self, DueStandbys},
@@ -39,7 +37,6 @@ use crate::{
     },
     index::{Answer, Index, Watched},
     installation::markers,
-    metrics::mark_span_failed,
     objects::Key,
     sync::{Contexts, Done, Fleets, Job},
     verdict::{Connection, PortDemand, partner::Partner},
@@ -165,10 +162,7 @@ impl RouteEffects {
             if new.is_empty() {
                 continue;
             }
-            let span = create_span("reach", &task.connection, 0, 0);
-            let reached = self.sync.reach(&task.connection, route);
-            if let Err(error) = reached.instrument(span.clone()).await {
-                mark_span_failed(&span, error.class.label());
+            if let Err(error) = self.sync.reach(&task.connection, route).await {
                 for id in new {
                     sync_plan.before.remove(&task.place, id);
                 }
@@ -218,18 +212,6 @@ impl RouteEffects {
                     .iter()
                     .any(|(there, ids)| ids.contains(id) && there.digest() == tyk)
         });
-    }
-
-    /// Submits a job and waits for its result, in one span. The calls to Tyk serve many routes, so they belong to no trace.
-    // Not an `async fn`, whose future would keep room for the job.
-    fn submit_job<'a>(&'a self, connection: &'a Arc<Connection>, job: Job) -> impl Future<Output = Done> {
-        let span = create_span("submit", connection, job.apis.len(), job.remove.len());
-        let answer = self.sync.submit(connection, job).instrument(span.clone());
-        answer.inspect(move |done| {
-            if let Some(trouble) = done.trouble() {
-                mark_span_failed(&span, trouble);
-            }
-        })
     }
 
     /// Returns a connection to the Tyk of a leftover, `None` if that Tyk has ended, or the error of each context.
@@ -325,7 +307,7 @@ impl RouteEffects {
             };
             let mut done = match unreached.get(&number) {
                 Some(error) => job.fail(error),
-                None => self.submit_job(&task.connection, job).await,
+                None => self.sync.submit(&task.connection, job).await,
             };
             lacking.append(&mut done.troubled);
             Done {
@@ -360,7 +342,7 @@ impl RouteEffects {
                 certificates: task.certificates.clone(),
                 ..Job::new(plan.owner.clone())
             };
-            let troubled = self.submit_job(&task.connection, job).await.troubled;
+            let troubled = self.sync.submit(&task.connection, job).await.troubled;
             due.is_unsure |= due.apis.iter().any(|api| troubled.contains_key(&api.id));
         }
         result.record_standbys(&due);
@@ -391,6 +373,9 @@ impl RouteEffects {
     async fn publish_events<M: RouteKind>(&self, route: &Watched<M>, result: &SyncResult) {
         let about = reference(route);
         for event in &result.events {
+            if event.warning {
+                tracing::warn!(route = %route.key(), reason = %event.reason, "{}", event.message);
+            }
             self.events.publish(&about, event).await;
         }
     }
@@ -424,7 +409,7 @@ impl RouteEffects {
         };
         let mut done = self
             .room
-            .wait(slot, result.recorded.len(), self.submit_job(&connection, job))
+            .wait(slot, result.recorded.len(), self.sync.submit(&connection, job))
             .await;
         if !self.index.is_context_in_use(&connection.context) {
             redact_errors(&mut done);

@@ -9,7 +9,6 @@ use super::{
 use crate::{
     client::TykErrorClass,
     sync::{Done, Job, Trouble, Untouched},
-    verdict::Connection,
 };
 
 /// `digest` covers the wanted documents.
@@ -111,25 +110,4 @@ pub(super) fn redact_errors(done: &mut Done) {
             .to_owned();
         }
     }
-}
-
-/// Creates the span of a request to Tyk in the trace of a reconcile.
-pub(super) fn create_span(
-    what: &'static str,
-    connection: &Connection,
-    apis: usize,
-    removals: usize,
-) -> tracing::Span {
-    let url = reqwest::Url::parse(&connection.url).ok();
-    tracing::info_span!(
-        "tyk",
-        otel.name = what,
-        otel.kind = "client",
-        server.address = url.as_ref().and_then(|url| url.host_str()).unwrap_or_default(),
-        tyk.context = %connection.context,
-        tyk.apis = apis,
-        tyk.removals = removals,
-        otel.status_code = tracing::field::Empty,
-        error.class = tracing::field::Empty,
-    )
 }

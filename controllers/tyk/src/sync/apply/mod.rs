@@ -17,6 +17,7 @@ use super::{
     dropped,
     observed::DocumentState,
     shared::Shared,
+    trace::BatchTrace,
 };
 use crate::{
     client::{TykError, TykErrorClass},
@@ -63,6 +64,7 @@ struct Batch<'a> {
     settings: &'a SyncSettings,
     mode: Mode,
     entries: &'a [Arc<Entry>],
+    trace: BatchTrace<'a>,
     /// The result of each entry.
     done: Vec<Done>,
     readiness: Readiness,
@@ -92,6 +94,7 @@ impl Batch<'_> {
 
     fn log_change(&self, change: &'static str, entry: usize, id: &str, route: &Key) {
         self.settings.meter.changed(self.mode, change);
+        let _entered = self.trace.find_span(route).entered();
         let tyk = &self.session.connection.url;
         match self.orphan_origin(entry).filter(|_| change == "removed") {
             Some(origin) => {
@@ -185,12 +188,15 @@ impl Batch<'_> {
 
     async fn reload(&mut self) -> Result<(), TykError> {
         if self.mode == Mode::Dashboard {
+            self.trace.begin_step("read");
             self.wrote = false;
             return Ok(());
         }
         self.check_guard().await?;
         let began = Instant::now();
+        self.trace.begin_step("reload");
         self.session.reload(self.witness.take().as_ref()).await?;
+        self.trace.begin_step("read");
         self.reloads.push(began.elapsed());
         self.shared.observed().loading.record_reload();
         (self.wrote, self.loaded, self.is_dirty) = (false, true, false);

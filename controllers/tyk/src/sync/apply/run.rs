@@ -14,6 +14,7 @@ use crate::{
         diff::{Due, DueCertificate, Purpose, Removal, Write, diff},
         observed::DocumentState,
         shared::Shared,
+        trace::BatchTrace,
     },
     verdict::{Connection, Mode},
 };
@@ -55,6 +56,7 @@ pub(in crate::sync) async fn run_batch(
     client: Arc<dyn TykClient>,
     entries: &[Arc<Entry>],
     readiness: Readiness,
+    trace: BatchTrace<'_>,
 ) -> BatchOutcome {
     let began = Instant::now();
     let session = Session::new(&shared.seams, connection, client);
@@ -65,6 +67,7 @@ pub(in crate::sync) async fn run_batch(
         settings: shared.settings(),
         mode: connection.mode,
         entries,
+        trace,
         done: Vec::new(),
         readiness,
         wrote: false,
@@ -154,6 +157,7 @@ impl Batch<'_> {
         let (inherited, removals) = order::split_inherited(removals, self.entries, self.mode);
         let (before, mut after) =
             order::split_removals(removals, &writes, self.entries, &self.shared.observed());
+        self.trace.begin_step("write");
         self.send_removals(before, accepted).await;
         let mut going = accepted.going.clone();
         going.extend(inherited.iter().map(|(removal, _)| Arc::clone(&removal.id)));
@@ -207,6 +211,7 @@ impl Batch<'_> {
 
     async fn run(&mut self) {
         let mut accepted = Accepted::default();
+        self.trace.begin_step("read");
         self.close_gate().await;
         self.send_changes(&mut accepted).await;
         accepted.writes.extend(self.write_marker().await);
@@ -214,6 +219,7 @@ impl Batch<'_> {
         let mut removals = Vec::new();
         for round in 0..ROUNDS {
             if round > 0 {
+                self.trace.begin_step("write");
                 (deleted, _) = self.delete_documents(removals).await;
             }
             let needs_reload = self.wrote || (round == 0 && accepted.has_uploaded);

@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep};
 use super::reload::{Witness, await_reload};
 use crate::{
     client::{TykClient, TykError, TykErrorClass, UNKNOWN_ID},
+    phrases::NO_ANSWER,
     sync::shared::Seams,
     verdict::Connection,
 };
@@ -186,7 +187,7 @@ impl<'a> Session<'a> {
             match tokio::time::timeout(PROBE_TIMEOUT, api.get(UNKNOWN_ID)).await {
                 Ok(_) => *self.answered_at.lock() = Instant::now(),
                 Err(_) => {
-                    let message = format!("{}: no answer within {PROBE_TIMEOUT:?}", api.describe());
+                    let message = format!("{}: {NO_ANSWER} {PROBE_TIMEOUT:?}", api.describe());
                     let error = TykError::new(TykErrorClass::Unreachable, message);
                     self.break_off(&error);
                     return error;

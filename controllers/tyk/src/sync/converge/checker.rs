@@ -12,6 +12,7 @@ use super::{drift, sweep};
 use crate::{
     client::{TykClient, TykError, TykErrorClass, UNKNOWN_ID},
     objects::Key,
+    phrases::NO_ANSWER,
     sync::{
         apply::{PROBE_TIMEOUT, classify_error, internal_error, is_link_error},
         fleet::Fleet,
@@ -71,7 +72,7 @@ pub(super) async fn probe(seams: &Seams, connection: &Connection) -> Result<Arc<
     let late = |_| {
         TykError::new(
             TykErrorClass::Unreachable,
-            format!("{}: no answer within {limit:?}", api.describe()),
+            format!("{}: {NO_ANSWER} {limit:?}", api.describe()),
         )
     };
     timeout(limit, api.get(UNKNOWN_ID)).await.map_err(late)??;

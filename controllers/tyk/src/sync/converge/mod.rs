@@ -18,6 +18,7 @@ use super::{
     fleet::Fleet,
     marker::is_route,
     member::{Member, WorkingLink},
+    trace::BatchTrace,
 };
 use crate::{client::TykErrorClass, metrics::Share, verdict::Connection};
 
@@ -200,6 +201,7 @@ impl Convergence {
             let reload = outcome.reload;
             self.pacing.bound.speed = burst::Speed { per_write, reload };
         }
+        let span = trace_batch(&self.fleet, &self.member, &entries).finish(&outcome.done);
         let mut repaired = Vec::new();
         let mut progress = self.member.progress();
         let of_markers = outcome.done.split_off(entries.len().min(outcome.done.len()));
@@ -225,11 +227,19 @@ impl Convergence {
         drop(progress);
         match outcome.link {
             Err(error) if error.class == TykErrorClass::Fenced => self.fleet.end(),
-            Err(error) => self.checker.record_down(&connection, &error),
+            Err(error) => span.in_scope(|| self.checker.record_down(&connection, &error)),
             Ok(client) => self.checker.replace_client(WorkingLink { connection, client }),
         }
         self.fleet.announce();
         self.fleet.notify(repaired);
+    }
+}
+
+fn trace_batch<'a>(fleet: &'a Fleet, member: &'a Member, entries: &'a [Arc<Entry>]) -> BatchTrace<'a> {
+    BatchTrace {
+        traces: &fleet.traces,
+        member: member.name(),
+        entries,
     }
 }
 
@@ -253,6 +263,7 @@ async fn apply(
         link.client,
         &borrowed.entries,
         readiness,
+        trace_batch(&fleet, &member, &entries),
     )
     .await;
     borrowed.report_failures(&mut outcome.done);

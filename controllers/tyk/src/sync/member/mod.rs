@@ -143,6 +143,13 @@ impl Member {
         self.progress.lock()
     }
 
+    /// Returns the name of the Pod, or else the URL.
+    pub(super) fn name(&self) -> &str {
+        self.replica
+            .as_ref()
+            .map_or(&self.shared.url, |replica| &replica.name)
+    }
+
     pub(super) fn standing(&self) -> Standing {
         self.progress().standing
     }

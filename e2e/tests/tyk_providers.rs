@@ -271,7 +271,7 @@ async fn the_recipes_admit_the_right_tokens_of_keycloak_and_of_a_service_account
     }
     let mut why = sh::command(
         routewright_e2e::install::operator::binary().unwrap(),
-        ["why", "route/shop/login", "--no-probe"],
+        ["why", "-v", "route/shop/login", "--no-probe"],
     );
     why.env("KUBECONFIG", platform.kubeconfig());
     let said = String::from_utf8(sh::output(why).unwrap().stdout).unwrap();

@@ -218,7 +218,7 @@ async fn set_redis_image(site: &mut Site, image: Value) -> Result<Value> {
 }
 
 fn expect_diagnosis(site: &Site, cause: &str) -> Result<()> {
-    let mut why = sh::command(binary()?, ["why", "gateway/public", "-n", site.stage.ns()]);
+    let mut why = sh::command(binary()?, ["why", "-v", "gateway/public", "-n", site.stage.ns()]);
     let output = why.env("KUBECONFIG", site.cluster.kubeconfig()).output().unwrap();
     let text = String::from_utf8_lossy(&output.stdout);
     assert!(!output.status.success() && text.contains(cause), "{text}");

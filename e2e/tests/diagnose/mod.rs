@@ -119,7 +119,7 @@ fn build_why(cause: &Cause) -> String {
             .unwrap_or("default")
     };
     format!(
-        "why {}/{} -n {} --no-probe",
+        "why -v {}/{} -n {} --no-probe",
         text("/kind"),
         text("/metadata/name"),
         text("/metadata/namespace")
@@ -180,7 +180,7 @@ async fn every_command_explains_a_good_and_a_broken_cluster() {
 }
 
 async fn show_good_cluster(admin: &User, tenant: &User, garage: &Garage, ns: &str) -> Result<()> {
-    let why = format!("why bucket/docs -n {ns}");
+    let why = format!("why -v bucket/docs -n {ns}");
     admin
         .sees(
             &why,
@@ -346,14 +346,14 @@ async fn show_causes(admin: &User, site: &Site<'_>) -> Result<()> {
         .await?;
     admin
         .sees(
-            &format!("why route/far -n {}", site.ns),
+            &format!("why -v route/far -n {}", site.ns),
             1,
             &["kind: ReferenceGrant"],
         )
         .await?;
     admin
         .sees(
-            &format!("why route/shop -n {}", site.ns),
+            &format!("why -v route/shop -n {}", site.ns),
             1,
             &["edit httproute shop"],
         )
@@ -426,7 +426,7 @@ async fn show_broken_operator(admin: &User, operator: &Operator, ns: &str) -> Re
     ])?;
     admin
         .sees(
-            &format!("why gateway/public -n {ns}"),
+            &format!("why -v gateway/public -n {ns}"),
             0,
             &["! Deployment", "ScaledToZero"],
         )
@@ -442,7 +442,7 @@ async fn show_broken_operator(admin: &User, operator: &Operator, ns: &str) -> Re
     )?;
     admin
         .sees(
-            &format!("why route/unseen -n {ns}"),
+            &format!("why -v route/unseen -n {ns}"),
             1,
             &["NoStatus", "ScaledToZero", "--replicas=1"],
         )

@@ -113,7 +113,7 @@ pub(crate) fn show_every_reason(admin: &User, site: &Site<'_>) -> Result<()> {
                 "observedGeneration": live["metadata"]["generation"], "lastTransitionTime": "2026-01-01T00:00:00Z",
             })]).collect();
             write(&changed)?;
-            let (_, text) = admin.run(&format!("why {object} -n {} --no-probe -o json", site.ns));
+            let (_, text) = admin.run(&format!("why -v {object} -n {} --no-probe -o json", site.ns));
             let cause = &serde_json::from_str::<Value>(&text).unwrap_or_default()["cause"];
             if cause["reason"] != reason
                 || cause["message"] != message
@@ -163,7 +163,7 @@ pub(crate) async fn time_commands(admin: &User, stage: &Stage, site: &Site<'_>) 
     stream::iter((0..count).map(Ok))
         .try_for_each_concurrent(16, add_route)
         .await?;
-    let why = format!("why route/shop -n {}", site.ns);
+    let why = format!("why -v route/shop -n {}", site.ns);
     let archive = std::env::temp_dir().join(format!("{}.tar.gz", site.ns));
     let collect = format!("collect -f {}", archive.display());
     for line in [

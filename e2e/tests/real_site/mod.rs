@@ -87,7 +87,7 @@ fn garage_2_2_serves_the_site_without_its_rules_and_renames_show_no_other_page()
         .unwrap();
     follow(&demo, &page[..rules]);
     demo.expect(
-        "why garagebucket/demo/site",
+        "why -v garagebucket/demo/site",
         true,
         &[
             "! Service demo/garage",
@@ -97,7 +97,7 @@ fn garage_2_2_serves_the_site_without_its_rules_and_renames_show_no_other_page()
     );
     patch(&demo, &json!({"website": {"fallbackDocument": "index.html"}}));
     demo.expect(
-        "why garagebucket/demo/site",
+        "why -v garagebucket/demo/site",
         false,
         &["RulesNotKept", "upgrade Garage to 2.3"],
     );

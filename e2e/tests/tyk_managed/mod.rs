@@ -220,7 +220,10 @@ impl Site {
         .await?;
         self.wait_for_programmed("public", None).await?;
         assert_eq!(self.list_pods()?, before);
-        let mut why = sh::command(binary()?, ["why", route, "--no-probe", "-n", self.stage.ns()]);
+        let mut why = sh::command(
+            binary()?,
+            ["why", "-v", route, "--no-probe", "-n", self.stage.ns()],
+        );
         why.env("KUBECONFIG", self.cluster.kubeconfig());
         let diagnosis = String::from_utf8_lossy(&sh::output(why)?.stdout).into_owned();
         assert!(diagnosis.contains("RedisDataLost"), "{diagnosis}");

@@ -93,12 +93,13 @@ pub fn count_noun(count: usize, noun: &str) -> String {
 
 /// Colours the mark at the start of each line. Drops control characters, because tenants write some of the text.
 fn paint(text: &str, uses_colours: bool) -> String {
-    let styles: [(&str, Style); 6] = [
+    let styles: [(&str, Style); 7] = [
         ("✓", AnsiColor::Green.on_default()),
         ("✗", AnsiColor::Red.on_default().bold()),
         ("!", AnsiColor::Yellow.on_default().bold()),
         ("?", AnsiColor::Cyan.on_default()),
         ("Cause:", Style::new().bold()),
+        ("Warning:", Style::new().bold()),
         ("Next step:", Style::new().bold()),
     ];
     let mut painted = String::new();

@@ -29,7 +29,7 @@ pub(super) struct ArchiveContents {
 /// Gathers the objects of a namespace, or of all if the name is empty, and the state of the operator.
 pub(super) fn gather_contents(snapshot: &Snapshot, cluster: &str, namespace: &str) -> ArchiveContents {
     let mut contents = ArchiveContents {
-        status: json!(summarize_cluster(snapshot, cluster.to_owned(), namespace)),
+        status: json!(summarize_cluster(snapshot, cluster.to_owned(), namespace, false)),
         ..ArchiveContents::default()
     };
     let scope = CheckScope {

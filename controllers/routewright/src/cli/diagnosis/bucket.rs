@@ -7,6 +7,7 @@ use routewright_garage::{
         condition::CONDITION,
         redirects::{HOSTS_SUFFIX, HTTPS_SUFFIX, PROBE_SUFFIX},
     },
+    phrases::MAY_NOT_USE,
 };
 use routewright_tyk::objects::Key;
 use serde_json::Value;
@@ -75,19 +76,27 @@ pub(super) fn walk_bucket<'a>(chain: &mut Chain<'a>, bucket: &'a Value) {
     }
 }
 
-fn add_quota(chain: &mut Chain<'_>, bucket: &Value) {
+/// Returns the state of a bucket that has used most of a quota.
+pub fn judge_quota(bucket: &Value) -> Option<QuotaState> {
     let usage = bucket.at("status.quotaUsage");
     let percent = usage
         .at("sizePercent")
         .as_u64()
         .max(usage.at("objectPercent").as_u64());
-    if let Some(state) = percent.and_then(QuotaState::of) {
+    percent.and_then(QuotaState::of)
+}
+
+fn add_quota(chain: &mut Chain<'_>, bucket: &Value) {
+    if let Some(state) = judge_quota(bucket) {
         let link = Link::warning(
             format!("Quota of {}", bucket.key()),
             state.as_str(),
             state.describe(),
         );
-        chain.push(link.with_command(build_kubectl("edit", bucket)));
+        chain.push(
+            link.with_remedy("Raise spec.quotas, or delete objects.")
+                .with_command(build_kubectl("edit", bucket)),
+        );
     }
 }
 
@@ -96,14 +105,16 @@ pub(super) fn add_conditions(chain: &mut Chain<'_>, subject: &str, object: &Valu
     let (kind, namespace) = (object.text("kind"), object.text("metadata.namespace"));
     let cluster = object.at("spec.clusterRef").target(namespace);
     for link in explain_conditions(subject, kind, object, conditions) {
-        chain.push(match link.message.contains("may not use GarageCluster") {
-            true => link.with_command(build_grant_command(
-                kinds::GARAGE_GRANT,
-                (&format!("kind: {kind}"), namespace),
-                ("kind: GarageCluster", &cluster),
-            )),
-            false => link,
-        });
+        chain.push(
+            match link.message.contains(&format!("{MAY_NOT_USE} GarageCluster")) {
+                true => link.with_command(build_grant_command(
+                    kinds::GARAGE_GRANT,
+                    (&format!("kind: {kind}"), namespace),
+                    ("kind: GarageCluster", &cluster),
+                )),
+                false => link,
+            },
+        );
     }
 }
 

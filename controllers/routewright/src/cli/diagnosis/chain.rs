@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use routewright_tyk::objects::{Key, managed::DATA_PLANE_READY};
+use routewright_tyk::{
+    objects::{Key, managed::DATA_PLANE_READY},
+    phrases::{NO_ANSWER, TIMED_OUT},
+};
 use serde_json::Value;
 
 use super::{
@@ -34,7 +37,7 @@ pub(super) struct Chain<'a> {
     pub(super) gateways: BTreeSet<Key>,
     /// The findings about an operator that no link waits for. They come last, so that they hide no other next step.
     upkeep: Vec<Link>,
-    allows_probes: bool,
+    pub(super) allows_probes: bool,
 }
 
 impl<'a> Chain<'a> {
@@ -167,6 +170,7 @@ impl<'a> Chain<'a> {
         if self.is_managed() {
             self.links.iter_mut().for_each(adapt_to_managed);
         }
+        blame_stopped_tyk(&mut self.links);
         for link in self.upkeep {
             if self.links.iter().all(|known| known.subject != link.subject) {
                 self.links.push(link);
@@ -257,6 +261,35 @@ impl<'a> Chain<'a> {
             );
             let link = Link::new(state, subject, reason, event.text("message"));
             self.push(add_step(link.into_event(), EVENT, object));
+        }
+    }
+}
+
+/// While Tyk has no ready Pod, a failed write only follows from that, and a failed connection leads to the Pods.
+/// To its Deployment, a Pod that hangs looks like one that starts.
+fn blame_stopped_tyk(links: &mut [Link]) {
+    let Some(stopped) = links.iter().find(|link| link.reason == TYK_NOT_READY) else {
+        return;
+    };
+    let command = stopped.remedy.as_ref().and_then(|remedy| remedy.command.clone());
+    let hangs = links.iter().any(|link| link.reason == "Starting")
+        && links.iter().any(|link| {
+            link.reason == "ReplicaUnreachable"
+                && [NO_ANSWER, TIMED_OUT]
+                    .iter()
+                    .any(|part| link.message.contains(part))
+        });
+    for link in links {
+        match (link.reason.as_str(), &mut link.remedy) {
+            ("TranslationFailed", _) => link.is_symptom = true,
+            ("Starting", _) if hangs => link.is_symptom = true,
+            ("ReplicaUnreachable", Some(remedy)) if hangs => {
+                link.state = Health::Broken;
+                "Delete the Pod if it hangs, or else let the operator reach it.".clone_into(&mut remedy.text);
+                remedy.command.clone_from(&command);
+            }
+            ("Unreachable", Some(remedy)) if remedy.command.is_none() => remedy.command.clone_from(&command),
+            _ => {}
         }
     }
 }

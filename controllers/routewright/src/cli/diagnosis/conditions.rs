@@ -2,7 +2,10 @@
 
 use reconcile_kit::status::progress::RECONCILING;
 use routewright_tyk::{
-    access::demands::AUTHENTICATION, controllers::last_served::RECONCILED, model::MEMORY_LOW,
+    access::demands::AUTHENTICATION,
+    controllers::{last_served::RECONCILED, vitals::REDIS_CONNECTED},
+    model::MEMORY_LOW,
+    objects::managed::DATA_PLANE_READY,
 };
 use serde_json::Value;
 
@@ -25,7 +28,7 @@ pub fn judge(condition: &Value) -> Health {
         ("Conflicted" | "PartiallyInvalid" | "OverlappingTLSConfig" | "Degraded" | "Stalled", _)
         | (_, "True") => Health::Ok,
         ("Ready" | "WebsiteExposed" | "Accepted" | "Programmed" | "ResolvedRefs", _)
-        | ("Connected" | RECONCILED, "False") => Health::Broken,
+        | ("Connected" | RECONCILED | REDIS_CONNECTED, "False") => Health::Broken,
         _ => Health::Warning,
     }
 }
@@ -78,8 +81,22 @@ pub fn summarize(conditions: &[Value]) -> (Health, &str) {
         .or(telling)
         .or(worst);
     chosen.map_or((Health::Ok, ""), |condition| {
-        (judge(condition), condition.text("reason"))
+        (
+            judge(condition),
+            find_origin(conditions, condition).text("reason"),
+        )
     })
+}
+
+/// Returns the condition of the data plane if `condition` only repeats its fault, and otherwise `condition`.
+fn find_origin<'a>(conditions: &'a [Value], condition: &'a Value) -> &'a Value {
+    let is_repeated = |plane: &&Value| {
+        plane.text("status") == "False" && condition.text("message").contains(plane.text("message"))
+    };
+    find_condition(conditions, DATA_PLANE_READY)
+        .filter(|_| condition.text("reason") == "Pending")
+        .filter(is_repeated)
+        .unwrap_or(condition)
 }
 
 /// Orders conditions so that one comes before those that it can cause.
@@ -96,8 +113,7 @@ fn sort_causes_first(conditions: &[Value]) -> Vec<&Value> {
 
 /// A ready data plane has a message only about settings that it lacks.
 fn has_remark(condition: &Value) -> bool {
-    condition.text("type") == routewright_tyk::objects::managed::DATA_PLANE_READY
-        && !condition.text("message").is_empty()
+    condition.text("type") == DATA_PLANE_READY && !condition.text("message").is_empty()
 }
 
 /// Returns one link for the healthy conditions and one for each other. `table` names the steps, and `object` holds the spec.
@@ -140,15 +156,16 @@ pub fn explain_conditions(subject: &str, table: &str, object: &Value, conditions
         let mut link = Link::new(
             judge(condition),
             subject,
-            condition.text("reason"),
+            find_origin(conditions, condition).text("reason"),
             condition.text("message"),
         );
         link.condition = format!("{}={}", condition.text("type"), condition.text("status"));
         // Accepted, Programmed and Conflicted of a listener repeat one another.
-        if links
-            .iter()
-            .any(|known| known.reason == link.reason && known.message == link.message)
+        if let Some(known) = links
+            .iter_mut()
+            .find(|known| known.reason == link.reason && known.message == link.message)
         {
+            known.state = known.state.max(link.state);
             continue;
         }
         let mut link = add_step(link, table, object);

@@ -8,6 +8,7 @@ use serde_json::Value;
 use super::{
     absence::{is_lease_stale, report_no_deployment},
     link::{Health, Link},
+    remedies::CHECK,
 };
 use crate::cli::{
     cluster_domain,
@@ -414,10 +415,11 @@ fn judge_process(process: &ProcessState) -> Vec<Link> {
     for PartState { name, state } in &process.watches {
         let subject = format!("Watch {name}");
         if state.contains("forbidden: ") {
-            links
-                .push(Link::broken(subject, "Forbidden", state).with_remedy(
-                    "Give the operator's ServiceAccount the permission that the message names.",
-                ));
+            links.push(
+                Link::broken(subject, "Forbidden", state)
+                    .with_remedy("Give the operator's ServiceAccount the permission that the message names.")
+                    .with_command(CHECK.to_owned()),
+            );
         } else if state.contains(": ") || state.contains("undecodable") {
             links.push(
                 Link::warning(subject, "WatchFailing", state)

@@ -1,12 +1,16 @@
 //! The next step for every reason of a condition or a Warning event. Data only: the chains decide which step comes first.
 
 use routewright_crds::RECONCILE_ANNOTATION;
-use routewright_garage::bucket::OFFLINE;
-use routewright_tyk::controllers::{CERTIFICATE_EXPIRED, KEY_UNSUPPORTED};
+use routewright_garage::{bucket::OFFLINE, phrases as garage};
+use routewright_tyk::{
+    controllers::{CERTIFICATE_EXPIRED, KEY_UNSUPPORTED},
+    objects::Key,
+    phrases as tyk,
+};
 use serde_json::Value;
 
-use super::link::Link;
-use crate::cli::snapshot::Fields;
+use super::{expiry::describe_secret, link::Link};
+use crate::cli::snapshot::{Fields, is_object_name};
 
 /// The command that goes with a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,13 +21,24 @@ enum StepAction {
     Edit,
     /// `kubectl patch` of the object with this merge patch.
     Patch(&'static str),
+    /// `kubectl describe` of the Pods of the Deployment that the message names.
+    Pods,
+    /// `kubectl describe` of the Secret that the message names.
+    Certificate,
+    /// `kubectl edit` of the Secret with the GarageCluster's token.
+    Token,
+    /// The command that checks the operator's rights and connections.
+    Check,
+    /// `kubectl describe` of the object.
+    Describe,
     /// Another link holds the cause, if the user may see it.
     Symptom,
 }
 
-use StepAction::{Edit, Patch, Plain, Symptom};
+use StepAction::{Certificate, Check, Describe, Edit, Patch, Plain, Pods, Symptom, Token};
 
 /// A reason, a part of the message that selects the row (empty for any), the action and the step. The first match counts.
+/// The part is the name of a field, kind or flag, or else a constant from which the operator builds the message.
 type StepRow = (&'static str, &'static str, StepAction, &'static str);
 
 /// The table for the conditions of a listener.
@@ -33,6 +48,10 @@ pub const EVENT: &str = "Event";
 /// The table for answers that Tyk gave to the operator's or this program's probe.
 pub const CONNECTION: &str = "OperatorContext";
 
+pub(super) const CHECK: &str = "routewright check";
+
+const DATA_PLANE: &str =
+    "Repair the managed data plane. The state and the events of its Pods give the details.";
 const GRANT: &str = "Create a GarageReferenceGrant in the cluster's namespace, or ask its owner to.";
 const CLUSTER: &str = "Make the GarageCluster ready, or ask its owner to.";
 const NAMESPACES: &str = "Let the operator's ServiceAccount list and watch namespaces.";
@@ -83,22 +102,22 @@ const BUCKET_STEPS: &[StepRow] = &[
     ("WaitingForAlias", "", Symptom, "Wait until the bucket controller records status.globalAlias."),
     ("HostnameTaken", "", Edit, "Choose another hostname. If this one is yours, ask an administrator who else exposes it."),
     ("IngressDisabled", "", Plain, "Upgrade the Helm release with --set ingress.enabled=true, or use spec.websiteExposure.gateway."),
-    ("GatewayAPIUnavailable", "does not serve", Plain, "Install the Gateway API CRDs. The operator needs no restart."),
+    ("GatewayAPIUnavailable", garage::INSTALL_GATEWAY_API, Plain, "Install the Gateway API CRDs. The operator needs no restart."),
     ("GatewayAPIUnavailable", "", Plain, "Upgrade the Helm release with --set gatewayAPI.enabled=true, or use spec.websiteExposure.ingress."),
-    ("NotReady", "keeps deleting", Plain, "Find and stop the client that deletes the Ingress or HTTPRoute."),
-    ("NotReady", "keeps changing", Plain, "Stop the client that changes the Ingress or HTTPRoute."),
-    ("NotReady", "is being deleted", Plain, "Repair the controller that owns the finalizer, or remove the finalizer."),
-    ("NotReady", "the backend Service", Symptom, "Create the Service, or correct spec.websiteExposure.backendRef."),
-    ("NotReady", "ResolvedRefs is False", Symptom, "Check that the backend's Service and each ExtensionRef exist. A Service in another namespace needs a ReferenceGrant there."),
+    ("NotReady", garage::KEEPS_DELETING, Plain, "Find and stop the client that deletes the Ingress or HTTPRoute."),
+    ("NotReady", garage::KEEPS_CHANGING, Plain, "Stop the client that changes the Ingress or HTTPRoute."),
+    ("NotReady", garage::BEING_DELETED, Plain, "Repair the controller that owns the finalizer, or remove the finalizer."),
+    ("NotReady", garage::BACKEND_SERVICE, Symptom, "Create the Service, or correct spec.websiteExposure.backendRef."),
+    ("NotReady", "ResolvedRefs", Symptom, "Check that the backend's Service and each ExtensionRef exist. A Service in another namespace needs a ReferenceGrant there."),
     ("NotReady", "", Symptom, "Make the Gateway accept the HTTPRoute: check spec.websiteExposure.gateway.parentRefs, and the parentRefs of its httpsRedirect."),
-    ("ReconcileFailed", "create a GarageReferenceGrant", Plain, GRANT),
+    ("ReconcileFailed", "GarageReferenceGrant", Plain, GRANT),
     ("ReconcileFailed", "spec.website.enabled", Patch(r#"{"spec":{"website":{"enabled":true}}}"#), "Set spec.website.enabled to true."),
     ("ReconcileFailed", "spec.webApi.", Plain, "Correct spec.webApi of the GarageCluster, as the message says."),
-    ("ReconcileFailed", "is not this bucket's", Plain, "Delete or rename the object that has the name, or let the bucket adopt it."),
+    ("ReconcileFailed", garage::FOREIGN_CHILD, Plain, "Delete or rename the object that has the name, or let the bucket adopt it."),
     ("ReconcileFailed", "--require-hostname-labels", Plain, NAMESPACES),
-    ("ReconcileFailed", "is not allowed here", Edit, "Use a name that the message allows, or ask the operator's administrator."),
+    ("ReconcileFailed", garage::NOT_ALLOWED, Edit, "Use a name that the message allows, or ask the operator's administrator."),
     ("ReconcileFailed", "spec.websiteExposure", Edit, "Correct the field of spec.websiteExposure that the message names."),
-    ("ReconcileFailed", "forbidden", Plain, "Give the operator's ServiceAccount the permission that the message names."),
+    ("ReconcileFailed", "forbidden", Check, "Give the operator's ServiceAccount the permission that the message names."),
     ("ReconcileFailed", "GarageCluster", Symptom, CLUSTER),
     ("ReconcileFailed", "", Plain, "Remove the cause of the refusal that the message quotes. Routewright retries."),
 ];
@@ -132,8 +151,8 @@ const GARAGE_CLUSTER_STEPS: &[StepRow] = &[
     ("ClusterNotFound", "", Edit, "Correct spec.connectTo.clusterRef, or create that GarageCluster."),
     ("TokenNotFound", "", Edit, "Create the Secret with Garage's admin token, or correct adminTokenSecretRef."),
     ("TokenUnreadable", "", Plain, "Let the operator get Secrets in this namespace. The chart does with garageBuckets.enabled=true."),
-    ("InvalidToken", "", Plain, "Put Garage's admin token into the Secret, without quotes."),
-    ("Unauthorized", "", Plain, "Put a valid admin token into the Secret, or correct adminTokenSecretRef. Check the token's expiry and scope."),
+    ("InvalidToken", "", Token, "Put Garage's admin token into the Secret, without quotes."),
+    ("Unauthorized", "", Token, "Put a valid admin token into the Secret, or correct adminTokenSecretRef. Check its expiry and scope."),
     ("AdminAPIUnreachable", "", Edit, "Start Garage, or correct spec.connectTo.adminApiEndpoint."),
     ("NotGarage", "", Edit, "Point spec.connectTo.adminApiEndpoint at the Admin API (port 3903), not at the S3 or web port."),
 ];
@@ -151,7 +170,7 @@ const CONNECTION_STEPS: &[StepRow] = &[
 const CLASS_STEPS: &[StepRow] = &[
     ("InvalidParameters", "spec.managed", Plain, "Correct spec.managed of the OperatorContext as the message says; for the chart's class, in the values tyk.managed. Running Gateways keep their APIs meanwhile."),
     ("InvalidParameters", "Secret", Plain, "Create or complete the Secret of the OperatorContext, with TYK_MODE, TYK_URL and TYK_AUTH."),
-    ("InvalidParameters", "does not exist", Edit, "Create that OperatorContext, or correct spec.parametersRef. `helm upgrade` restores the context of the chart's managed class."),
+    ("InvalidParameters", tyk::DOES_NOT_EXIST, Edit, "Create that OperatorContext, or correct spec.parametersRef. `helm upgrade` restores the context of the chart's managed class."),
     ("InvalidParameters", "", Edit, "Point spec.parametersRef, with its namespace, at an OperatorContext that has spec.managed, or a mode, url and auth."),
     ("UnsupportedVersion", "", Plain, "Install a release of the Gateway API CRDs that the message lists, when you can."),
 ];
@@ -178,7 +197,14 @@ const GATEWAY_STEPS: &[StepRow] = &[
     ("InvalidClientCertificateRef", "", Edit, "Create a Secret of type kubernetes.io/tls, or correct spec.tls.backend.clientCertificateRef."),
     ("RefNotPermitted", "", Plain, "Create a ReferenceGrant in the Secret's namespace, or ask its owner to."),
     ("Pending", "spec.tls.frontend", Plain, "Wait a few seconds. If the condition stays, ask `why` about the route that the message names."),
-    ("Pending", "Deployment ", Plain, "Repair the managed data plane as the message says. If only its Redis is down, requests without a key are still served."),
+    ("CrashLoop", "OOMKilled", Pods, "Raise the container's memory limit in the OperatorContext (chart: tyk.managed.settings)."),
+    ("CrashLoop", "", Pods, DATA_PLANE),
+    ("Starting", "", Pods, DATA_PLANE),
+    ("Unschedulable", "", Pods, DATA_PLANE),
+    ("ImageUnavailable", "", Pods, DATA_PLANE),
+    ("ContainerNotCreated", "", Pods, DATA_PLANE),
+    ("RedisUnreachable", "", Describe, "Start Redis, or let Tyk reach it. Tyk reconnects by itself, and serves open routes meanwhile."),
+    ("Pending", "Deployment ", Pods, DATA_PLANE),
     ("Pending", "", Symptom, CLASS),
     ("AddressNotAssigned", "", Plain, "Give the Gateway's Service an address: install a load balancer provider, or use the type ClusterIP."),
     ("AddressNotUsable", "", Edit, "Remove the address from spec.addresses, or give it to the Service of the data plane."),
@@ -188,7 +214,7 @@ const GATEWAY_STEPS: &[StepRow] = &[
 const LISTENER_STEPS: &[StepRow] = &[
     ("UnsupportedProtocol", "", Edit, "Set the listener's protocol to HTTP, or to HTTPS with tls.mode: Terminate."),
     ("UnsupportedValue", "", Edit, FIELD),
-    ("PortUnavailable", "client certificates", Plain, "Give the listener a port of Tyk that can demand client certificates, as the message says."),
+    ("PortUnavailable", tyk::CLIENT_CERTIFICATES, Plain, "Give the listener a port of Tyk that can demand client certificates, as the message says."),
     ("NoValidCACertificate", "", Symptom, AUTHORITIES),
     ("InvalidCACertificateRef", "", Edit, AUTHORITIES),
     ("InvalidCACertificateKind", "", Edit, AUTHORITIES),
@@ -199,8 +225,8 @@ const LISTENER_STEPS: &[StepRow] = &[
     ("InvalidCertificateRef", "", Edit, "Create a Secret of type kubernetes.io/tls whose key fits its certificate, or correct tls.certificateRefs."),
     ("RefNotPermitted", "", Plain, "Create a ReferenceGrant in the Secret's namespace, or ask its owner to. The grant hands the private key to all Gateways of this namespace."),
     ("InvalidRouteKinds", "", Edit, "Leave only HTTPRoute in allowedRoutes.kinds. GRPCRoute needs grpc-routes in the chart value tyk.extensions."),
-    ("Invalid", CERTIFICATE_EXPIRED, Plain, "Renew the certificate in the listener's Secret. If cert-manager issues it, describe its Certificate."),
-    ("Invalid", KEY_UNSUPPORTED, Plain, "Issue the certificate in the listener's Secret again, with an RSA or ECDSA key."),
+    ("Invalid", CERTIFICATE_EXPIRED, Certificate, "Renew the certificate in the listener's Secret. If cert-manager issues it, describe its Certificate."),
+    ("Invalid", KEY_UNSUPPORTED, Certificate, "Issue the certificate in the listener's Secret again, with an RSA or ECDSA key."),
     ("Invalid", "", Symptom, "Correct the listener or its Gateway, as their other conditions say."),
     ("Pending", "", Symptom, CLASS),
     ("OverlappingHostnames", "", Edit, "Give the HTTPS listeners hostnames that do not overlap, unless the overlap is intended."),
@@ -217,37 +243,39 @@ const LISTENER_SET_STEPS: &[StepRow] = &[
 
 #[rustfmt::skip]
 const ROUTE_STEPS: &[StepRow] = &[
-    ("NoMatchingParent", "cannot be used", Symptom, "Repair the Gateway, or ask its owner to."),
-    ("NoMatchingParent", "adds no listener", Symptom, "Repair the ListenerSet, or ask its owner to."),
+    ("NoMatchingParent", tyk::UNUSABLE_PARENT, Symptom, "Repair the Gateway, or ask its owner to."),
+    ("NoMatchingParent", tyk::NO_LISTENER, Symptom, "Repair the ListenerSet, or ask its owner to."),
     ("NoMatchingParent", "", Edit, "Set sectionName and port in parentRefs to a listener of the Gateway, or remove them."),
     ("EnvironmentUnresolved", "", Symptom, CLASS),
     ("NotAllowedByListeners", "", Plain, "Admit this namespace in allowedRoutes of the Gateway's listener, or ask the Gateway's owner to."),
     ("NoMatchingListenerHostname", "", Edit, "Use a hostname that a listener of the Gateway covers."),
-    ("UnsupportedValue", "meant to be open", Edit, OPEN_RULE),
+    ("UnsupportedValue", tyk::MEANT_TO_BE_OPEN, Edit, OPEN_RULE),
     ("UnsupportedValue", "allow-login-services", Plain, "Ask the Gateway's owner for the annotation that the message names."),
-    ("UnsupportedValue", "past that login", Edit, "Lead the rule to the Service and port of the login, and name both in the annotation routewright.dev/login-service."),
+    ("UnsupportedValue", tyk::PAST_LOGIN, Edit, "Lead the rule to the Service and port of the login, and name both in the annotation routewright.dev/login-service."),
     ("UnsupportedValue", "login-service", Plain, "Attach a TykOasApiDefinition without the field that the message names."),
     ("UnsupportedValue", "allow-anonymous", Edit, "Name another AuthenticationFilter, or ask the Gateway's owner for the annotation that the message names."),
     ("UnsupportedValue", "require-authentication", Edit, "Name an AuthenticationFilter in each rule that the message lists, or attach a TykOasApiDefinition with authentication."),
-    ("UnsupportedValue", "does not exist; create it", Symptom, "Create the AuthenticationFilter that the message names."),
+    ("UnsupportedValue", tyk::FILTER_MISSING, Symptom, "Create the filter that the message names."),
     ("UnsupportedValue", "tyk.policies.enabled", Plain, "Set tyk.policies.enabled of the chart."),
-    ("UnsupportedValue", "is not valid", Symptom, "Correct the AuthenticationFilter that the message names."),
+    ("UnsupportedValue", tyk::FILTER_INVALID, Symptom, "Correct the filter that the message names."),
     ("FilterNotFound", "tyk.policies.enabled", Plain, "Set tyk.policies.enabled of the chart."),
-    ("FilterNotFound", "", Plain, "Create the AuthenticationFilter in the route's namespace, or correct its name in the route."),
-    ("InvalidFilter", "", Plain, "Correct the field of the AuthenticationFilter that the message names."),
-    ("Bypassed", "the foreign rule", Plain, "Have the other namespace's rule removed, or name that namespace in the protected route's annotation routewright.dev/share-with-namespaces."),
+    ("FilterNotFound", "", Plain, "Create the filter in the route's namespace, or correct its name in the route."),
+    ("InvalidFilter", "", Plain, "Correct the field of the filter that the message names."),
+    ("Bypassed", tyk::FOREIGN_RULE, Plain, "Have the other namespace's rule removed, or name that namespace in the protected route's annotation routewright.dev/share-with-namespaces."),
+    ("Bypassed", "LimitFilter", Plain, "Give the rule that the message names the same LimitFilter, or one that allows 0.0.0.0/0 and ::/0."),
+    ("SourceHidden", "", Plain, "Set externalTrafficPolicy: Local for the Gateway's Service, or spec.clientAddress.trustedProxies behind a proxy."),
     ("Bypassed", "", Plain, OPEN_RULE),
     ("AuthenticationRemoved", "", Plain, "Give the rule an AuthenticationFilter, with anonymous if it is meant to be open."),
     ("Outranked", "", Plain, "Delete the route that PartiallyInvalid names, or protect the path there."),
     ("PathsClosed", "", Symptom, "Remove the fault that the route's condition Accepted names, or end its pause."),
-    ("UnsupportedValue", "enable the extension", Edit, "Remove the field that the message names, or add its extension to the chart value tyk.extensions."),
+    ("UnsupportedValue", tyk::ENABLE_EXTENSION, Edit, "Remove the field that the message names, or add its extension to the chart value tyk.extensions."),
     ("UnsupportedValue", "", Edit, "Change or remove the rules that the message names."),
     ("BaseDocumentUnresolved", "", Plain, "Create the ConfigMap that the attached TykOasApiDefinition names."),
     ("BaseDocumentInvalid", "", Plain, "Correct the document of the attached TykOasApiDefinition, as the message says."),
     ("AttachmentConflict", "", Plain, "Remove the setting that the message names from the route or from the attached TykOasApiDefinition."),
     ("DataPlaneShared", "", Edit, "Keep only one of the two Gateways in parentRefs, or give the Gateways different tags."),
-    ("TranslationFailed", "no answer within", Plain, HUNG_POD),
-    ("TranslationFailed", "check the credential", Plain, "Put the gateway's secret, or a Dashboard user's API key, into TYK_AUTH (or spec.env.auth) of the OperatorContext."),
+    ("TranslationFailed", tyk::NO_ANSWER, Plain, HUNG_POD),
+    ("TranslationFailed", tyk::CHECK_CREDENTIAL, Plain, "Put the gateway's secret, or a Dashboard user's API key, into TYK_AUTH (or spec.env.auth) of the OperatorContext."),
     ("TranslationFailed", "TYK_URL", Plain, "Correct TYK_URL and TYK_MODE (or spec.env) of the OperatorContext."),
     ("TranslationFailed", "OperatorContext", Plain, "Start Tyk, or correct TYK_URL (or spec.env.url) of the OperatorContext. Routewright retries."),
     ("TranslationFailed", "", Plain, "Remove the cause of Tyk's refusal, which the message quotes. Routewright retries."),
@@ -332,10 +360,10 @@ const EVENT_STEPS: &[StepRow] = &[
     ("CertUploadFailed", "Redis", Plain, "Start Tyk's Redis, or let Tyk reach it. Routewright retries."),
     ("CertUploadFailed", "", Plain, "Renew the certificate, or delete its copy without a key from Tyk's store."),
     ("RedisDataLost", "", Plain, "Create the API keys that no TykSession holds again. If Redis has no volume yet, set spec.managed.redis.persistent."),
-    ("DeletionFailed", "no answer within", Plain, HUNG_POD),
+    ("DeletionFailed", tyk::NO_ANSWER, Plain, HUNG_POD),
     ("DeletionFailed", "", Plain, "Make Tyk reachable with the credential of the OperatorContext. Routewright retries."),
-    ("CleanupBlocked", "protected path", Plain, "Repair the Gateway, as its conditions say. The waiting route then takes over."),
-    ("CleanupBlocked", "nothing can be removed", Plain, "Restore the OperatorContext and its Secret."),
+    ("CleanupBlocked", tyk::PROTECTED_PATH, Plain, "Repair the Gateway, as its conditions say. The waiting route then takes over."),
+    ("CleanupBlocked", tyk::NOTHING_REMOVABLE, Plain, "Restore the OperatorContext and its Secret."),
     ("CleanupBlocked", "", Plain, "Restore the OperatorContext and its Secret. To give up the APIs, remove the route's annotation routewright.dev/tyk-apis."),
     ("DeletionHeld", "", Patch(RETAIN), "Let the operator see the GarageCluster, or keep the bucket with spec.deletionPolicy: Retain."),
     ("SiteOffline", "", Symptom, "To bring the website back, follow the steps of the message."),
@@ -374,7 +402,7 @@ fn find_table(name: &str) -> Vec<&'static [StepRow]> {
         "Gateway" => vec![GATEWAY_STEPS, REPLICA_STEPS],
         "ListenerSet" => vec![LISTENER_SET_STEPS],
         "HTTPRoute" | "GRPCRoute" => vec![ROUTE_STEPS],
-        "AuthenticationFilter" => vec![FILTER_STEPS],
+        "AuthenticationFilter" | "LimitFilter" => vec![FILTER_STEPS],
         "BackendTLSPolicy" => vec![POLICY_STEPS],
         "TykOasApiDefinition" => vec![DEFINITION_STEPS],
         "SecurityPolicy" | "TykSession" => vec![ACCESS_STEPS],
@@ -421,16 +449,43 @@ pub fn add_step(link: Link, table: &str, object: &Value) -> Link {
             .with_remedy("Follow the message of the condition.")
             .with_command(build_kubectl("describe", object));
     };
-    let link = link.with_remedy(*text);
+    let command = build_command(*action, &link.message, object);
+    let mut link = link.with_remedy(*text).with_command(command);
+    link.is_symptom |= *action == Symptom;
+    link
+}
+
+fn build_command(action: StepAction, message: &str, object: &Value) -> Option<String> {
+    let namespace = object.text("metadata.namespace");
     match action {
-        Plain => link,
-        Symptom => link.into_symptom(),
-        Edit => link.with_command(build_kubectl("edit", object)),
-        Patch(patch) => link.with_command(format!(
+        Plain | Symptom => None,
+        Check => Some(CHECK.to_owned()),
+        Describe => Some(build_kubectl("describe", object)),
+        Edit => Some(build_kubectl("edit", object)),
+        Patch(patch) => Some(format!(
             "{} --type merge -p '{patch}'",
             build_kubectl("patch", object)
         )),
+        Pods => {
+            let name = find_name(message, "Deployment").filter(|name| is_object_name(name))?;
+            Some(format!(
+                "kubectl -n {namespace} describe pods -l routewright.dev/data-plane={name}"
+            ))
+        }
+        Certificate => {
+            let (namespace, name) = find_name(message, "Secret")?.split_once('/')?;
+            describe_secret(&Key::new(namespace, name))
+        }
+        Token => {
+            let name = object.text("spec.connectTo.adminTokenSecretRef.name");
+            is_object_name(name).then(|| format!("kubectl -n {namespace} edit secret {name}"))
+        }
     }
+}
+
+/// Returns the word after a kind in a message.
+fn find_name<'a>(message: &'a str, kind: &str) -> Option<&'a str> {
+    message.split([' ', ':']).skip_while(|word| *word != kind).nth(1)
 }
 
 /// Replaces a step about the connection to Tyk. The user of a managed data plane has written no connection.
@@ -531,6 +586,13 @@ mod tests {
         assert!(reasons.len() > 80, "found only {reasons:?}");
         reasons.retain(|(table, reason)| !has_step(table, reason));
         assert_eq!(reasons, [], "these reasons need a row in this file");
+    }
+
+    #[test]
+    fn no_row_is_selected_by_a_phrase_of_its_own() {
+        let loose = regex::Regex::new(r#"(?m)^    \("\w+", "[^"]* [^"]+""#).unwrap();
+        let found = loose.find(include_str!("remedies.rs"));
+        assert_eq!(found, None, "share a constant of `phrases` with the operator");
     }
 
     #[test]

@@ -1,7 +1,11 @@
 //! Starts the walk for a kind, and chooses the one next step from its links.
 
 use routewright_tyk::{
-    access::{demands::BYPASSED, key_sets::KEYS_AVAILABLE, session::MAX_POLICIES},
+    access::{
+        demands::{BYPASSED, SOURCE_HIDDEN},
+        key_sets::KEYS_AVAILABLE,
+        session::MAX_POLICIES,
+    },
     objects::Key,
 };
 use serde::Serialize;
@@ -11,6 +15,7 @@ use super::{
     bucket::{add_conditions, find_owning_bucket, follow_cluster, walk_bucket, walk_cluster},
     chain::{Chain, TERMINATING},
     conditions::{NO_STATUS, OUTDATED, is_unreported},
+    expiry::find_ending_certificate,
     gateway::{add_context, walk_class, walk_gateway, walk_listener_set},
     ingress::walk_ingress,
     link::{Health, Link},
@@ -77,6 +82,9 @@ fn walk<'a>(mut chain: Chain<'a>, object: &'a Value) -> Diagnosis {
                 "Gateway" => walk_gateway(&mut chain, object, None),
                 _ => walk_listener_set(&mut chain, object, None),
             };
+            if chain.allows_probes {
+                chain.extend(find_ending_certificate(chain.snapshot, object).map(|ending| ending.to_link()));
+            }
             add_visits(&mut chain, &entrance.plan_handshakes(), Content::Application);
         }
         "SecurityPolicy" | "TykSession" => walk_access(&mut chain, object),
@@ -104,6 +112,7 @@ fn walk<'a>(mut chain: Chain<'a>, object: &'a Value) -> Diagnosis {
             | "SecurityPolicy"
             | "TykSession"
             | "AuthenticationFilter"
+            | "LimitFilter"
     ) {
         for name in list_controller_names(chain.snapshot) {
             chain.add_operator(Needed::Tyk(name));
@@ -251,9 +260,10 @@ fn walk_plain(chain: &mut Chain<'_>, object: &Value) {
 }
 
 /// Whether a warning usually means wrong answers, which a request without a credential does not show.
-fn is_likely_cause(link: &Link) -> bool {
+pub(super) fn is_likely_cause(link: &Link) -> bool {
     let lacks_keys = link.condition.strip_suffix("=False") == Some(KEYS_AVAILABLE);
-    !link.is_event && (lacks_keys || [BYPASSED, cluster_domain::DIFFERS].contains(&link.reason.as_str()))
+    !link.is_event
+        && (lacks_keys || [BYPASSED, SOURCE_HIDDEN, cluster_domain::DIFFERS].contains(&link.reason.as_str()))
 }
 
 /// Chooses the first broken link that is no symptom. Among symptoms alone, the last one is the closest to the cause.
@@ -291,50 +301,6 @@ impl Diagnosis {
             .chain(&mut self.cause)
             .for_each(|link| link.adapt_command(&adapt));
     }
-
-    /// Returns the text for people.
-    pub fn render(&self) -> String {
-        let mut text: String = self.links.iter().map(|link| link.render("", false)).collect();
-        text.push('\n');
-        let unseen = self
-            .links
-            .iter()
-            .filter(|link| link.state == Health::Unknown)
-            .count();
-        let Some((cause, remedy)) = self
-            .cause
-            .as_ref()
-            .and_then(|cause| Some((cause, cause.remedy.as_ref()?)))
-        else {
-            return text
-                + match unseen {
-                    0 => "Next step: none. Every link holds.\n",
-                    _ => {
-                        "Next step: none that you can see. If requests fail, ask an administrator to check the links with \"?\".\n"
-                    }
-                };
-        };
-        text += &match cause.state {
-            Health::Broken => format!("Cause: {}\n", cause.headline()),
-            _ if is_likely_cause(cause) => format!("Likely cause: {}\n", cause.headline()),
-            _ if cause.is_beyond_this_machine => format!(
-                "No link that was checked is broken. Not checked from this machine: {}.\n",
-                cause.subject
-            ),
-            _ if cause.is_failed_request => {
-                "A request failed, and no link is known to be broken.\n".to_owned()
-            }
-            _ if unseen > 0 => "No link that was checked is broken.\n".to_owned(),
-            _ => "No link is broken.\n".to_owned(),
-        };
-        text += &format!("Next step: {}\n", remedy.text);
-        match &remedy.command {
-            // The end of a here-document must not be indented.
-            Some(command) if command.contains('\n') => text + &format!("\n{command}\n"),
-            Some(command) => text + &format!("  {command}\n"),
-            None => text,
-        }
-    }
 }
 
 #[cfg(test)]
@@ -361,7 +327,7 @@ mod tests {
                 cause: choose_cause(&links).cloned(),
                 links,
             }
-            .render();
+            .render(true);
             assert_eq!(text.contains("Likely cause: Subject"), is_likely, "{text}");
             assert_eq!(text.ends_with("Next step: Repair it.\n"), is_likely, "{text}");
         }

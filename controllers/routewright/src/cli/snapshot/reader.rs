@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::{
     certificate::{describe_secret, read_served},
     fields::{Fields, is_object_name},
-    kinds::{CRD, ObjectKind, SECRET},
+    kinds::{CRD, ENDPOINT_SLICE, ObjectKind, SECRET},
     services::{ask_garage, ask_tyk, read_tyk_configuration},
     store::{Gap, Query, Snapshot},
     transport::exchange,
@@ -144,12 +144,16 @@ async fn list_objects(
     }
 }
 
-/// Adds the type, which the items of a list lack. Keeps `managedFields` only for CRDs, whose owner they name.
+/// Adds the type, which the items of a list lack. Keeps `managedFields` only for CRDs, whose owner they name, and
+/// for EndpointSlices, whose last change they date.
 fn normalize(kind: ObjectKind, mut object: Value) -> Value {
     if let Some(fields) = object.as_object_mut() {
         fields.insert("apiVersion".to_owned(), kind.api_version.into());
         fields.insert("kind".to_owned(), kind.name.into());
-        if let Some(Value::Object(metadata)) = fields.get_mut("metadata").filter(|_| kind != CRD) {
+        if let Some(Value::Object(metadata)) = fields
+            .get_mut("metadata")
+            .filter(|_| ![CRD, ENDPOINT_SLICE].contains(&kind))
+        {
             metadata.remove("managedFields");
         }
     }

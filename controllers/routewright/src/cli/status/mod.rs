@@ -1,13 +1,15 @@
 //! `routewright status`: prints a summary of the cluster, once or whenever it changes. `summary` decides its content.
 
+mod findings;
 pub mod summary;
 mod text;
 
 use std::{io::IsTerminal, time::Duration};
 
 use clap::Args;
+use jiff::Timestamp;
 
-use self::summary::{choose_namespace, summarize_cluster};
+use self::summary::{ClusterSummary, choose_namespace, summarize_cluster};
 use super::{
     connect::{KubeFlags, Session},
     failure::Failure,
@@ -59,7 +61,8 @@ pub async fn run(args: &StatusArgs) -> Result<u8, Failure> {
     let mut session = Session::open(&args.kube).await?;
     // The summary is useful without the answer of the operator's Pod, so it waits only briefly.
     session.proxy_timeout = args.kube.request_timeout.unwrap_or(Duration::from_secs(1));
-    let mut shown = read_status(args, &session).await?;
+    let (first, start) = (read_status(args, &session).await?, Timestamp::now());
+    let mut shown = format_status(args, &session, &first, start)?;
     let mut is_open = print(&shown);
     let separator = match args.output.output {
         OutputFormat::Table if std::io::stdout().is_terminal() => CLEAR_SCREEN,
@@ -70,10 +73,14 @@ pub async fn run(args: &StatusArgs) -> Result<u8, Failure> {
     while args.watch && is_open {
         tokio::time::sleep(Duration::from_secs(args.interval)).await;
         match read_status(args, &session).await {
-            Ok(text) if text == shown => {}
-            Ok(text) => {
-                is_open = print(&format!("{separator}{text}"));
-                shown = text;
+            Ok(summary) => {
+                // A growing age is no change, so the comparison uses one time.
+                let compared = format_status(args, &session, &summary, start)?;
+                if compared != shown {
+                    let text = format_status(args, &session, &summary, Timestamp::now())?;
+                    is_open = print(&format!("{separator}{text}"));
+                    shown = compared;
+                }
             }
             Err(failure) => {
                 print_note(&format!("routewright: {failure}; trying again"));
@@ -84,14 +91,14 @@ pub async fn run(args: &StatusArgs) -> Result<u8, Failure> {
     Ok(0)
 }
 
-async fn read_status(args: &StatusArgs, session: &Session) -> Result<String, Failure> {
+async fn read_status(args: &StatusArgs, session: &Session) -> Result<ClusterSummary, Failure> {
     let mut summary = evaluate(session, |snapshot| {
         let namespace = choose_namespace(
             snapshot,
             args.kube.namespace.as_deref(),
             &session.default_namespace,
         );
-        summarize_cluster(snapshot, session.describe(), namespace)
+        summarize_cluster(snapshot, session.describe(), namespace, true)
     })
     .await?;
     if !summary.served.values().any(|served| *served)
@@ -110,8 +117,17 @@ async fn read_status(args: &StatusArgs, session: &Session) -> Result<String, Fai
     operators
         .chain(&mut summary.notes)
         .for_each(|link| link.adapt_command(|command| session.adapt_command(command)));
+    Ok(summary)
+}
+
+fn format_status(
+    args: &StatusArgs,
+    session: &Session,
+    summary: &ClusterSummary,
+    now: Timestamp,
+) -> Result<String, Failure> {
     let why = session.adapt_command("routewright why");
-    args.output.format(&summary, |summary| {
-        text::render_summary(summary, args.verbose, &why)
+    args.output.format(summary, |summary| {
+        text::render_summary(summary, args.verbose, &why, now)
     })
 }

@@ -2,11 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use routewright_garage::exposure::{class::ClassState, condition::CONDITION};
-use routewright_tyk::objects::Key;
+use routewright_tyk::{controllers::CERTIFICATE_EXPIRED, objects::Key};
 use serde::Serialize;
 use serde_json::Value;
 
+use super::findings::{ObjectFinding, Surroundings};
 use crate::cli::{
     diagnosis::{
         absence::{check_namespace, report_no_deployment},
@@ -82,6 +84,9 @@ pub struct ReasonCount {
     pub count: usize,
     /// The first objects, as `namespace/name`.
     pub examples: Vec<String>,
+    /// The start of the oldest fault, if the cluster records it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub since: Option<Time>,
 }
 
 /// Returns the namespace to list: the requested one, or all, or `fallback` for a user who may list nothing in all.
@@ -94,8 +99,13 @@ pub fn choose_namespace<'a>(snapshot: &Snapshot, requested: Option<&'a str>, fal
     })
 }
 
-/// Summarizes the objects of a namespace, or of all if the name is empty.
-pub fn summarize_cluster(snapshot: &Snapshot, cluster: String, namespace: &str) -> ClusterSummary {
+/// Summarizes the objects of a namespace, or of all if the name is empty. Only `reads_secrets` finds certificates that end soon.
+pub fn summarize_cluster(
+    snapshot: &Snapshot,
+    cluster: String,
+    namespace: &str,
+    reads_secrets: bool,
+) -> ClusterSummary {
     let mut summary = ClusterSummary {
         cluster,
         kubernetes: snapshot.read_version().unwrap_or_else(|_| "unknown".to_owned()),
@@ -120,6 +130,7 @@ pub fn summarize_cluster(snapshot: &Snapshot, cluster: String, namespace: &str) 
         .map(|(kind, _)| (*kind, list_if_relevant(snapshot, *kind, namespace)))
         .collect();
     let relevance = Relevance::of(snapshot);
+    let surroundings = Surroundings::read(snapshot, namespace, reads_secrets);
     if !snapshot.is_complete() {
         return summary;
     }
@@ -130,7 +141,9 @@ pub fn summarize_cluster(snapshot: &Snapshot, cluster: String, namespace: &str) 
                 summary
                     .rules
                     .extend(objects.iter().flat_map(|object| relevance.list_rules(object)));
-                summary.objects.extend(count_by_reason(kind, objects, &relevance));
+                summary
+                    .objects
+                    .extend(count_by_reason(kind, objects, &relevance, &surroundings));
             }
             Err(Gap::NotServed) => drop(summary.served.insert(kind.name, false)),
             Err(gap) => summary.notes.push(Link::unknown(kind.name, gap)),
@@ -251,14 +264,14 @@ pub fn judge_object(object: &Value) -> (Health, &str) {
         object
             .items("status.listeners")
             .iter()
-            .map(|listener| summarize_current(object, listener.items("conditions"))),
+            .map(|listener| judge_listener(object, listener.items("conditions"))),
     );
     let exposed = find_condition(object.items("status.conditions"), CONDITION);
     if exposed.is_some_and(|exposed| ClassState::is_missing_in(exposed.text("message"))) {
         verdicts.push((Health::Warning, "IngressClassMissing"));
     }
     // The listener's own reason says more.
-    verdicts.sort_by_key(|(_, reason)| *reason == "ListenersNotValid");
+    verdicts.sort_by_key(|(_, reason)| matches!(*reason, "ListenersNotValid" | "Invalid"));
     if !object.at("metadata.deletionTimestamp").is_null() {
         verdicts.push((Health::Warning, "Deleting"));
     }
@@ -269,23 +282,45 @@ pub fn judge_object(object: &Value) -> (Health, &str) {
         .unwrap_or_else(|| summarize(&[]))
 }
 
-fn count_by_reason(kind: ObjectKind, objects: &[Value], relevance: &Relevance) -> Vec<ReasonCount> {
-    let mut groups: BTreeMap<(Health, &str), Vec<&Value>> = BTreeMap::new();
-    for object in objects.iter().filter(|object| relevance.covers(object)) {
-        groups.entry(judge_object(object)).or_default().push(object);
+/// Gateway API has no reason of its own for an expired certificate.
+fn judge_listener<'a>(owner: &Value, conditions: &'a [Value]) -> (Health, &'a str) {
+    let has_expired = conditions
+        .iter()
+        .any(|one| one.text("message").contains(CERTIFICATE_EXPIRED));
+    match summarize_current(owner, conditions) {
+        (health, "Invalid") if has_expired => (health, "CertificateExpired"),
+        verdict => verdict,
     }
-    let to_count = |((state, reason), objects): ((Health, &str), Vec<&Value>)| ReasonCount {
-        kind: kind.name,
-        state,
-        reason: reason.to_owned(),
-        count: objects.len(),
-        examples: objects
-            .iter()
-            .take(MAX_EXAMPLES)
-            .map(|object| object.key().to_string())
-            .collect(),
-    };
-    groups.into_iter().map(to_count).collect()
+}
+
+fn count_by_reason(
+    kind: ObjectKind,
+    objects: &[Value],
+    relevance: &Relevance,
+    surroundings: &Surroundings<'_>,
+) -> Vec<ReasonCount> {
+    let mut groups = BTreeMap::new();
+    for object in objects.iter().filter(|object| relevance.covers(object)) {
+        let own = ObjectFinding::of_conditions(object, judge_object(object));
+        let outer = surroundings
+            .find_fault(object)
+            .filter(|outer| own.state != Health::Broken && outer.state >= own.state);
+        let ObjectFinding { state, reason, since } = outer.unwrap_or(own);
+        let group = groups.entry((state, reason)).or_insert_with(|| ReasonCount {
+            kind: kind.name,
+            state,
+            reason: reason.to_owned(),
+            count: 0,
+            examples: Vec::new(),
+            since: None,
+        });
+        group.count += 1;
+        group.since = group.since.take().into_iter().chain(since.map(Time)).min();
+        if group.count <= MAX_EXAMPLES {
+            group.examples.push(object.key().to_string());
+        }
+    }
+    groups.into_values().collect()
 }
 
 #[cfg(test)]

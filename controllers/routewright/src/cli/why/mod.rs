@@ -28,6 +28,10 @@ pub struct WhyArgs {
     #[arg(value_name = "TARGET", required = true, num_args = 1..=2)]
     pub object: Vec<String>,
 
+    /// Print every link, and not only the cause of a fault.
+    #[arg(short, long)]
+    pub verbose: bool,
+
     /// Ask only the API server: send no request to the object's URL or to Tyk.
     #[arg(long)]
     pub no_probe: bool,
@@ -49,7 +53,7 @@ pub struct WhyArgs {
 const AFTER_HELP: &str = "\
 Kinds: GarageBucket (bucket, gb), GarageKey (key, gk), GarageCluster (gc), Ingress (ing), HTTPRoute (route), GRPCRoute \
 (grpc), BackendTLSPolicy, Gateway (gtw), GatewayClass (class), ListenerSet, OperatorContext, TykOasApiDefinition, \
-SecurityPolicy (policy), TykSession (session), AuthenticationFilter (filter). Without --namespace, KIND/NAME is in the namespace of \
+SecurityPolicy (policy), TykSession (session), AuthenticationFilter (filter), LimitFilter (limit). Without --namespace, KIND/NAME is in the namespace of \
 the context, and a URL is searched in all namespaces.
 
 Marks: ✓ holds, ✗ broken, ! warning, ? not checked
@@ -70,7 +74,11 @@ pub async fn run(args: &WhyArgs) -> Result<u8, Failure> {
     })
     .await??;
     diagnosis.adapt_commands(|command| session.adapt_command(command));
-    print(&args.output.format(&diagnosis, |diagnosis| diagnosis.render())?);
+    print(
+        &args
+            .output
+            .format(&diagnosis, |diagnosis| diagnosis.render(args.verbose))?,
+    );
     Ok(choose_exit_code(&diagnosis, args.strict))
 }
 

@@ -270,7 +270,7 @@ async fn with_5000_routes_why_reads_single_objects_and_status_reads_pages() {
         add_route(&terminal, number, condition("Accepted", status, reason, ""));
     }
     let mut printed = Vec::new();
-    for (line, most, route_lists) in [("why route/r7 -n shop", 10, 0), ("status -o json", 23, 5)] {
+    for (line, most, route_lists) in [("why route/r7 -n shop", 10, 0), ("status -o json", 25, 5)] {
         let (mark, start) = (terminal.server.mark(), Instant::now());
         printed.push(terminal.run(line).await);
         let calls = terminal.server.calls_since(mark);

@@ -226,9 +226,13 @@ async fn without_the_secret_a_certificate_is_judged_by_its_names_and_its_time() 
         (
             Identity::new("other.example.com"),
             1,
-            "CertificateForOtherHost\nNext step",
+            "CertificateForOtherHost\n  the certificate does not cover",
         ),
-        (Identity::until(HOST, 2001), 1, "CertificateExpired\nNext step"),
+        (
+            Identity::until(HOST, 2001),
+            1,
+            "CertificateExpired\n  the certificate has expired",
+        ),
         (
             Identity::new(HOST),
             0,

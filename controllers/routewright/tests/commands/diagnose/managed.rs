@@ -351,3 +351,85 @@ async fn check_names_the_setting_that_keeps_a_data_plane_out_of_each_mesh() {
         terminal.run("check --pre").await.has(0, &[&finding, setting]);
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_tyk_without_memory_is_the_first_line_of_why_and_a_dated_row_of_status() {
+    let terminal = build_managed_cluster().await;
+    take_tyk_down(&terminal);
+    let crash = "Deployment edge-tyk: a container keeps ending with exit code 137 (OOMKilled); read `kubectl logs --previous` of \
+                 its Pod, and correct spec.managed of the class's OperatorContext";
+    set_gateway_conditions(
+        &terminal,
+        [
+            condition("Programmed", "False", "Pending", crash),
+            condition(DATA_PLANE, "False", "CrashLoop", crash),
+        ],
+    );
+    for why in [URL, "why route/shop/r1", "why gateway/infra/edge"] {
+        let printed = terminal.run_as_typed(why).await;
+        let text = &printed
+            .has(
+                1,
+                &[
+                    "Next step: Raise",
+                    "-n infra describe pods -l routewright.dev/data-plane=edge-tyk",
+                ],
+            )
+            .out;
+        assert!(text.starts_with("Cause: Gateway infra/edge: CrashLoop"), "{text}");
+        assert_eq!(
+            (text.lines().count(), text.matches("OOMKilled").count()),
+            (6, 1),
+            "{text}"
+        );
+        assert!(text.lines().all(|line| line.len() <= 120), "{text}");
+    }
+    let status = terminal.run("status").await.out;
+    let row = regex::Regex::new(r"✗ Gateway +CrashLoop +1 +infra/edge +\d+[smhd]\n").unwrap();
+    assert!(
+        status.starts_with("✗ Broken: 2 of ") && row.is_match(&status),
+        "{status}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn status_and_why_show_the_faults_that_no_condition_has() {
+    let terminal = build_managed_cluster().await;
+    let server = &terminal.server;
+    let healthy = terminal.run("status").await.out;
+    assert!(healthy.lines().next().unwrap().contains("Healthy"), "{healthy}");
+    // Given a certificate with three days left, a backend without Pods, and a full bucket
+    let key = rcgen::KeyPair::generate().unwrap();
+    let mut wanted = rcgen::CertificateParams::new(["r1.example.com".to_owned()]).unwrap();
+    wanted.not_after = rcgen::date_time_ymd(1970, 1, 4) + std::time::UNIX_EPOCH.elapsed().unwrap();
+    let pem = k8s_openapi::ByteString(wanted.self_signed(&key).unwrap().pem().into());
+    server.create(json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"namespace": "infra", "name": "ending"}, "data": {"tls.crt": pem}}));
+    set_listeners(
+        &terminal,
+        json!([{"name": "web", "protocol": "HTTPS", "port": serve_status(200).await, "tls": {"certificateRefs": [{"name": "ending"}]}}]),
+    );
+    let chain = terminal.run("why gateway/infra/edge").await.out;
+    assert!(
+        chain.contains("! Secret infra/ending: CertificateEnds"),
+        "{chain}"
+    );
+    let mut bucket = server.get("GarageBucket", "shop", "site").unwrap();
+    bucket["status"]["quotaUsage"] = json!({"sizePercent": 100});
+    server.set_status("GarageBucket", "shop", "site", bucket["status"].take());
+    terminal
+        .run_as_typed("why bucket/shop/site --no-probe")
+        .await
+        .has(
+            0,
+            &[
+                "Warning: Quota of shop/site: QuotaFull",
+                "Next step: Raise spec.quotas",
+            ],
+        );
+    server.edit("EndpointSlice", "shop", "web-1", json!({"endpoints": []}));
+    // Then each has its row
+    terminal
+        .run("status")
+        .await
+        .has(0, &["✗ Broken", "NoEndpoints", "QuotaFull", "CertificateEnds"]);
+}

@@ -115,7 +115,13 @@ impl Terminal {
         command
     }
 
+    /// Runs a command, and `why` with its whole chain.
     pub(crate) async fn run(&self, line: &str) -> Printed {
+        let flag = if line.starts_with("why ") { " -v" } else { "" };
+        self.run_as_typed(&format!("{line}{flag}")).await
+    }
+
+    pub(crate) async fn run_as_typed(&self, line: &str) -> Printed {
         run_command(self.command(line), "").await
     }
 

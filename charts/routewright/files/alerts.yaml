@@ -65,12 +65,21 @@
     summary: "{{ $value }} websites by {{ $labels.kind }} are not served"
     description: The gateway has not accepted them. The condition WebsiteExposed repeats the gateway's message.
 - alert: RoutewrightGarageUnreachable
-  expr: max(routewright_garage_clusters{reason!~"AdminAPIReachable|Pending|Other"} and on (cluster, job, instance) $release) by (cluster, reason) > 0
-  for: 2m
+  expr: |
+    max(routewright_garage_cluster_unreachable and on (cluster, job, instance) $release) by (cluster, garage_namespace, garage_cluster, reason) > 0
   labels: {severity: critical}
   annotations:
+    summary: "The Garage of the GarageCluster {{ $labels.garage_namespace }}/{{ $labels.garage_cluster }} does not answer"
+    description: If Garage is down, so are its websites and its S3 API. The condition Ready of the GarageCluster names the cause.
+- alert: RoutewrightGarageUnusable
+  expr: |
+    max(routewright_garage_clusters{reason!~"AdminAPIReachable|Pending|Other"} and on (cluster, job, instance) $release) by (cluster, reason) > 0
+      unless on (cluster, reason) (routewright_garage_cluster_unreachable and on (cluster, job, instance) $release)
+  for: 2m
+  labels: {severity: warning}
+  annotations:
     summary: "{{ $value }} GarageClusters cannot be used ({{ $labels.reason }})"
-    description: If Garage is down, so are its websites and its S3 API. The condition Ready of each GarageCluster names the cause.
+    description: Changes of buckets and keys wait. The condition Ready of each GarageCluster names the cause.
 - alert: RoutewrightBucketsLost
   expr: max(routewright_garage_buckets{reason="BucketLost"} and on (cluster, job, instance) $release) by (cluster) > 0
   for: 2m
@@ -151,6 +160,20 @@
   annotations:
     summary: "The Gateway {{ $labels.gateway_namespace }}/{{ $labels.gateway }} has no ready Pod of Redis"
     description: Tyk refuses valid keys. The condition routewright.dev/DataPlaneReady of the Gateway gives the cause.
+- alert: RoutewrightGatewayUnreachable
+  expr: min(routewright_tyk_gateway_reachable{program="tyk"} and on (cluster, job, instance) $release) by (cluster, gateway_namespace, gateway) == 0
+  for: 30s
+  labels: {severity: critical}
+  annotations:
+    summary: "The Tyk of the Gateway {{ $labels.gateway_namespace }}/{{ $labels.gateway }} does not answer"
+    description: All its routes are down, unless only the operator is cut off. The condition Connected of the GatewayClass gives the cause.
+- alert: RoutewrightGatewayRedisUnreachable
+  expr: min(routewright_tyk_gateway_reachable{program="redis"} and on (cluster, job, instance) $release) by (cluster, gateway_namespace, gateway) == 0
+  for: 30s
+  labels: {severity: critical}
+  annotations:
+    summary: "The Tyk of the Gateway {{ $labels.gateway_namespace }}/{{ $labels.gateway }} cannot reach its Redis"
+    description: Tyk refuses valid keys. Its log names the address of Redis.
 - alert: RoutewrightTykNotConnected
   expr: max(routewright_tyk_classes{condition="Connected",status="False"} and on (cluster, job, instance) $release) by (cluster, reason) > 0
   for: 10m

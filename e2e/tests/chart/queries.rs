@@ -14,7 +14,7 @@ const SCRAPERS: [&str; 2] = [
 
 /// An alert, a series that it reads, and the values of that series per minute: healthy, and broken.
 #[rustfmt::skip]
-const CASES: [(&str, &str, &str, &str); 32] = [
+const CASES: [(&str, &str, &str, &str); 35] = [
     ("NobodyLeads", "routewright_leader{", "1+0x120", "0+0x120"),
     ("Down", r#"routewright_build_info{installation="ns1/routewright","#, "1+0x120", "1+0x90 stale"),
     ("Panics", r#"controller_runtime_reconcile_panics_total{controller="a","#, "2+0x120", "0+1x120"),
@@ -23,7 +23,8 @@ const CASES: [(&str, &str, &str, &str); 32] = [
     ("Errors", r#"controller_runtime_reconcile_errors_total{controller="a",class="transient","#, "0+1x120", "0+6x120"),
     ("ExposuresFail", r#"routewright_exposures{kind="Ingress",reason="ReconcileFailed","#, "0+0x120", "1+0x120"),
     ("ExposuresNotReady", r#"routewright_exposures{kind="Ingress",reason="NotReady","#, "0+0x120", "1+0x120"),
-    ("GarageUnreachable", r#"routewright_garage_clusters{reason="AdminAPIUnreachable","#, "0+0x120", "1+0x120"),
+    ("GarageUnreachable", r#"routewright_garage_cluster_unreachable{garage_cluster="a","#, "1+0x60 stale", "1+0x120"),
+    ("GarageUnusable", r#"routewright_garage_clusters{reason="Unauthorized","#, "0+0x120", "1+0x120"),
     ("BucketsLost", r#"routewright_garage_buckets{reason="BucketLost","#, "0+0x120", "1+0x120"),
     ("BucketsNotReady", r#"routewright_garage_buckets{reason="GarageUnavailable","#, "0+0x120", "1+0x120"),
     ("QuotasFull", r#"routewright_garage_quotas{state="QuotaFull","#, "0+0x120", "1+0x120"),
@@ -35,6 +36,8 @@ const CASES: [(&str, &str, &str, &str); 32] = [
     ("Restarts", r#"routewright_controller_restarts_total{controller="a","#, "5+0x120", "0+1x120"),
     ("GatewayDown", r#"routewright_tyk_data_plane_up{gateway="a",program="tyk","#, "1+0x120", "0+0x120"),
     ("GatewayRedisDown", r#"routewright_tyk_data_plane_up{gateway="a",program="redis","#, "1+0x120", "0+0x120"),
+    ("GatewayUnreachable", r#"routewright_tyk_gateway_reachable{gateway="a",program="tyk","#, "1+0x120", "0+0x120"),
+    ("GatewayRedisUnreachable", r#"routewright_tyk_gateway_reachable{gateway="a",program="redis","#, "1+0x120", "0+0x120"),
     ("TykNotConnected", r#"routewright_tyk_classes{condition="Connected",status="False",reason="Unreachable","#, "0+0x120", "1+0x120"),
     ("TykDown", r#"routewright_tyk_connections{mode="ce",state="down","#, "0+0x120", "1+0x120"),
     ("TykReplicaOutOfSync", r#"routewright_tyk_replicas{tyk_namespace="tyk",tyk_pod="a",state="behind","#, "0+0x120", "1+0x120"),
@@ -196,7 +199,11 @@ const REDIS_UP: &str =
 
 /// Outages that begin right after the scrape at five minutes: the alert, a series, its values, further labels and the summary.
 #[rustfmt::skip]
-const OUTAGES: [(&str, &str, &str, &str, &str); 4] = [
+const OUTAGES: [(&str, &str, &str, &str, &str); 6] = [
+    ("GatewayUnreachable", r#"routewright_tyk_gateway_reachable{gateway_namespace="shop",gateway="edge",program="tyk""#,
+        "1+0x10 0+0x9 1+0x9", "{}", "The Tyk of the Gateway shop/edge does not answer"),
+    ("GatewayRedisUnreachable", r#"routewright_tyk_gateway_reachable{gateway_namespace="shop",gateway="edge",program="redis""#,
+        "1+0x10 0+0x9 1+0x9", "{}", "The Tyk of the Gateway shop/edge cannot reach its Redis"),
     ("GatewayDown", TYK_UP, "1+0x10 0+0x9 1+0x9", "{}", "The Gateway shop/edge has no ready Pod of Tyk"),
     ("GatewayRedisDown", REDIS_UP, "1+0x10 0+0x9 1+0x9", "{}", "The Gateway shop/edge has no ready Pod of Redis"),
     ("CertificateExpired", r#"routewright_tyk_certificate_expiry_timestamp_seconds{gateway_namespace="shop",gateway="edge",secret="shop/tls""#,

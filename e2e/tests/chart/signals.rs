@@ -231,6 +231,20 @@ fn missing_data_and_unknown_reasons_are_never_green() {
     }
 }
 
+/// A route stays accepted and a website exposed while their servers are down.
+#[test]
+fn only_the_counts_of_outages_can_show_traffic_as_green() {
+    let dashboards = ["garage", "tyk", "traffic"].map(read_dashboard);
+    let panels = dashboards
+        .iter()
+        .flat_map(|one| one["panels"].as_array().unwrap());
+    let green = panels.filter(|panel| panel["fieldConfig"].to_string().contains("green"));
+    assert_eq!(
+        Vec::from_iter(green.map(|panel| &panel["title"])),
+        ["Garages down", "Gateways down"]
+    );
+}
+
 /// Draws the place, title, type, unit and series of each panel. The picture shows no data.
 fn draw_layout(dashboard: &Value) -> String {
     const COLUMN: u64 = 40;

@@ -151,7 +151,7 @@ pub fn print_version() {
     println!(
         "tyk.tyk.io: OperatorContext v1alpha1, TykOasApiDefinition v1alpha1, SecurityPolicy v1alpha1, TykSession v1alpha1"
     );
-    println!("routewright.dev: AuthenticationFilter v1alpha1");
+    println!("routewright.dev: AuthenticationFilter v1alpha1, LimitFilter v1alpha1");
     println!("stored format {}", version::STORED_FORMAT);
 }
 

@@ -20,13 +20,14 @@ use crate::{
 };
 
 /// The conditions that are counted.
-const CONDITIONS: [&str; 8] = [
+const CONDITIONS: [&str; 9] = [
     "Accepted",
     "Connected",
     "PartiallyInvalid",
     "Programmed",
     "ResolvedRefs",
     crate::access::demands::AUTHENTICATION,
+    crate::access::demands::LIMIT_FILTER,
     crate::model::LIMITED,
     super::last_served::RECONCILED,
 ];
@@ -68,6 +69,7 @@ pub const REASONS: &[&str] = &[
     "Programmed",
     "RefNotPermitted",
     "ResolvedRefs",
+    "SourceHidden",
     "TokensRejected",
     "TranslationFailed",
     "TykLimit",

@@ -41,7 +41,7 @@ const WHOLE: Mount<'static> = Mount {
 pub struct Prepared {
     /// The document without its schemas, and with only the id and the `security` of each operation.
     pub outline: Document,
-    /// The rest; `None` if there is none.
+    /// The details of the operations and their schemas; `None` if the document has none.
     pub contract: Option<Contract>,
     /// The places where Tyk checks less than the document says.
     pub weaknesses: Vec<String>,

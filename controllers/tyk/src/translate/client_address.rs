@@ -12,7 +12,7 @@ use super::{
 };
 use crate::{
     objects::client_address::AddressSource,
-    openapi::read_field,
+    openapi::find_enabled,
     verdict::{
         ApiPlan,
         ranked::{Entrance, Role},
@@ -77,8 +77,7 @@ fn remove_all(extension: &mut JsonMap, names: impl IntoIterator<Item = &'static 
 }
 
 fn find_versioning(extension: &JsonMap) -> Option<&Value> {
-    read_field(extension.get("info")?, "versioning")
-        .filter(|found| read_field(found, "enabled") == Some(&Value::Bool(true)))
+    find_enabled(extension.get("info")?, "versioning")
 }
 
 /// Drops the client's `X-Forwarded-For` for a leaf without a gate.

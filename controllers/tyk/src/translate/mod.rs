@@ -60,5 +60,6 @@ pub(crate) use port::{CERTIFICATES, list_embedded};
 pub use port::{identify_port, translate_port};
 pub(crate) use redirect::identify_redirector;
 pub(super) use rewrite::has_group_reference;
+pub(crate) use role::is_forwarder;
 pub use stamp::{Owner, stamp};
 pub use upstream::UNRESOLVED;

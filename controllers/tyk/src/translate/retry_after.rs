@@ -9,7 +9,10 @@ use super::{
     edit::JsonMap,
     middleware::find_overrides,
 };
-use crate::{openapi::read_field, verdict::ApiPlan};
+use crate::{
+    openapi::{find_enabled, read_field},
+    verdict::ApiPlan,
+};
 
 const RETRY_AFTER: &str = "Retry-After";
 /// The seconds for the rate of a SecurityPolicy. The clients of one API may have different policies.
@@ -23,7 +26,11 @@ pub(super) fn add_retry_after(extension: &mut JsonMap, plan: &ApiPlan) -> Result
         return rate.map_or(Ok(()), |rate| add_rule(extension, 429, "RLT", rate.seconds));
     };
     let jwt = base.filter.as_ref().and_then(|filter| filter.spec.jwt.as_ref());
-    let has_policies = jwt.is_none() && find_enabled(extension.get("server"), "authentication").is_some();
+    let has_policies = jwt.is_none()
+        && extension
+            .get("server")
+            .and_then(|server| find_enabled(server, "authentication"))
+            .is_some();
     let periods = list_periods(extension)
         .chain(jwt.and_then(|jwt| jwt.limit).map(|limit| limit.per.into()))
         .chain(has_policies.then_some(RATE_SECONDS));
@@ -36,10 +43,6 @@ pub(super) fn add_retry_after(extension: &mut JsonMap, plan: &ApiPlan) -> Result
     Ok(())
 }
 
-fn find_enabled<'a>(parent: Option<&'a Value>, name: &str) -> Option<&'a Value> {
-    read_field(parent?, name).filter(|found| read_field(found, "enabled") == Some(&Value::Bool(true)))
-}
-
 /// Lists the seconds of a definition's own rates.
 fn list_periods(extension: &JsonMap) -> impl Iterator<Item = i64> {
     let operations = extension
@@ -50,7 +53,7 @@ fn list_periods(extension: &JsonMap) -> impl Iterator<Item = i64> {
         .flat_map(JsonMap::values)
         .chain(extension.get("upstream"));
     owners.filter_map(|owner| {
-        let period = read_field(find_enabled(Some(owner), "rateLimit")?, "per")?.as_str()?;
+        let period = read_field(find_enabled(owner, "rateLimit")?, "per")?.as_str()?;
         Some(period.parse::<SignedDuration>().ok()?.as_secs().max(1))
     })
 }

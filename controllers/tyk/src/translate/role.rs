@@ -28,6 +28,8 @@ use crate::{
     },
 };
 
+/// The version of a forwarder that is its leaf.
+const LEAF: &str = "rw-leaf";
 const FORWARDED_CERTIFICATE: &str = "X-Forwarded-Client-Cert";
 
 /// Adapts a document that holds what the plan means without extensions.
@@ -144,10 +146,17 @@ fn divert_preflights(extension: &mut JsonMap, preflights: Option<&Preflights>) -
     set_versioning(extension, build_versioning(settings, versions))
 }
 
+/// Whether a document that Tyk shows only passes requests to a leaf.
+pub(crate) fn is_forwarder(shown: &Value) -> bool {
+    let default = shown
+        .get(EXTENSION)
+        .and_then(|own| own.pointer("/info/versioning/default"));
+    default.is_some_and(|version| version == LEAF)
+}
+
 /// Makes the leaf the default version. An upstream `tyk://` would hide the request's URL from the check of scopes, and fail on
 /// a `%25` in the path.
 fn build_forwarding(forwarder: &Forwarder) -> Value {
-    const LEAF: &str = "rw-leaf";
     let (mut settings, mut versions) = match (&forwarder.preflight, &forwarder.versioning) {
         (Some(preflights), _) => cors::divert(preflights, LEAF),
         (None, Some(theirs)) => (serde_json::from_str(theirs).unwrap_or_default(), Vec::new()),

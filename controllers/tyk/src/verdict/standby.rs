@@ -30,8 +30,8 @@ pub(crate) struct UnplannedLeaf {
     pub path: String,
     /// `None` if any document may stay.
     pub spared: Option<Spared>,
-    /// The ids of the hops behind it to which `spared` applies too.
-    pub hops: Vec<String>,
+    /// The ids of the other APIs to which `spared` applies: its public copy, and the hops of a login.
+    pub others: Vec<String>,
 }
 
 /// The documents that a [`Standby`] leaves in Tyk.

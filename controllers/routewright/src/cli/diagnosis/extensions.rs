@@ -21,7 +21,9 @@ pub fn list_if_relevant<'a>(
     let serves: fn(&Installation<'_>) -> bool = match kind {
         kinds::GRPC_ROUTE => |one| has_extension(one, Extension::GrpcRoutes),
         kinds::TLS_POLICY => |one| has_extension(one, Extension::BackendTls),
-        kinds::SECURITY_POLICY | kinds::FILTER => |one| one.is_enabled("ENABLE_TYK_POLICIES"),
+        kinds::SECURITY_POLICY | kinds::FILTER | kinds::LIMIT_FILTER => {
+            |one| one.is_enabled("ENABLE_TYK_POLICIES")
+        }
         kinds::SESSION => |one| one.is_enabled("ENABLE_TYK_SESSIONS"),
         _ => return snapshot.list(kind, namespace),
     };

@@ -105,6 +105,8 @@ fn list_families(stage: &Stage, tally: &mut Tally) -> Vec<Family> {
     let with_definitions = &WITH_DEFINITIONS[..if is_real { WITH_DEFINITIONS.len() } else { 3 }];
     for (number, shape @ (name, _)) in SHAPES.into_iter().enumerate() {
         let mut requests = corpus::list_requests();
+        // A port that declares WebSockets asks for the offers of other upgrades too.
+        requests.retain(|one| name != "websocket" || one.header("upgrade") != Some("TLS/1.2"));
         // CI has seconds for the stand-in, so most shapes get a part of the corpus there, and each another part.
         if !is_real && name != "plain" {
             requests = requests.into_iter().skip(number % 4).step_by(4).collect();
@@ -123,7 +125,7 @@ fn list_families(stage: &Stage, tally: &mut Tally) -> Vec<Family> {
             if is_real { &NEIGHBOURS } else { neighbours },
             requests,
         ));
-        if is_real && ["plain", "header", "prefix-rewrite", "rate", "websocket"].contains(&name) {
+        if is_real && ["plain", "header", "prefix-rewrite", "rate"].contains(&name) {
             families.extend(Family::new(shape, Some(&CORPUS), &NEIGHBOURS[..2], Vec::new()));
         }
         // Gateway API does not say how a CORS filter combines with a definition's CORS.

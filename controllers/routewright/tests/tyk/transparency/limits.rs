@@ -83,6 +83,7 @@ pub(super) fn covers(
                 || request.body.len() > 10 << 20;
             is_form && is_unusual && matches!(kind, Kind::Body | Kind::Status(500))
         }
+        "CacheOff" => wanted.starts_with("x-tyk-cached-response"),
         "TokensInUrl" => {
             let has_token = ["$secret_", "$tyk_", "$kv{"]
                 .iter()

@@ -370,7 +370,7 @@ fn an_ip_list_is_reported_on_the_route_and_on_the_definition() {
                 .unwrap()
                 .condition;
             assert_eq!(accepted.reason, "Attached");
-            assert_eq!(accepted.message.contains("overwrite X-Real-IP"), is_enabled);
+            assert_eq!(accepted.message.contains("set spec.clientAddress"), is_enabled);
         }
     }
 }

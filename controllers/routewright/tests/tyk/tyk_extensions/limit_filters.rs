@@ -241,14 +241,14 @@ fn a_kept_route_serves_only_while_tyk_has_its_present_networks() {
         with_true_sources(|site| {
             let spec = "{allow: [127.0.0.4], rate: {requests: 100000, per: 1s, by: Route}}";
             site.add_limited(spec, build_rules(&["/a"]));
-            let mixed = json!([
-                limit_rules(build_rules(&["/a"]), "office")[0],
-                build_rules(&["/b"])[0]
-            ]);
-            site.set_rules(mixed);
+            // A public copy of its leaf serves the second rule.
+            let mut rules = build_rules(&["/a", "/b"]);
+            rules[1]["filters"] = yaml(&format!("[{CORS}]"));
+            let limited = limit_rules(rules.clone(), "office");
+            site.set_rules(json!([limited[0], rules[1]]));
             site.await_condition("shop", LIMITS, "Enforced");
             keep(site);
-            site.set_rules(limit_rules(build_rules(&["/a", "/b"]), "office"));
+            site.set_rules(limited);
             site.await_both("GET /b", [500, 500]);
             site.await_both("GET /a", [200, 403]);
             site.edit_limit("{allow: [127.0.0.5]}");
@@ -379,6 +379,13 @@ fn a_rule_with_weaker_limits_that_takes_requests_is_reported_or_closed() {
         assert_says(&cluster, &format!("{LIMITS}={reason}"));
     }
     assert_says(&build_cluster(json!([limited[0], canary[0]])), "rule 1: closed");
+    let mut cluster = build_cluster(limit_rules(build_rules(&["/a", "/b"]), "office"));
+    cluster.set([route(
+        "shop/earlier",
+        0,
+        json!({"hostnames": ["shop.test"], "rules": limited}),
+    )]);
+    assert_says(&cluster, &format!("{LIMITS}=Outranked"));
 }
 
 #[test]
@@ -393,6 +400,11 @@ fn a_service_that_hides_the_source_is_reported_unless_a_proxy_names_it() {
         let spec = json!({"type": "NodePort", "clusterIP": "10.0.0.1", "externalTrafficPolicy": policy, "ports": [{"port": 80}]});
         let address = json!({"clientAddress": {"trustedProxies": proxies}});
         cluster.set([object("v1", "Service", "infra/tyk", 0, spec), context(address)]);
+        let notices = &cluster.verdict("shop/shop").notices;
+        assert_eq!(
+            notices.iter().any(|one| one.reason == "SourceHidden"),
+            reason == "SourceHidden"
+        );
         assert_says(&cluster, &format!("{LIMITS}={reason}"));
     }
 }

@@ -12,7 +12,7 @@ use crate::{
     client::{TykError, TykErrorClass},
     controllers::tyk_finder::{FoundTyk, TykFinder},
     sync::{Fleets, PackedApi},
-    translate::close_copy,
+    translate::{close_copy, is_forwarder},
     verdict::{Connection, Spared, UnplannedLeaf, UnplannedLeaves},
 };
 
@@ -72,8 +72,8 @@ impl RecordedTyks<'_> {
             match self.finder.find_tyk(place).await.map(FoundTyk::into_connection) {
                 Ok(Some(connection)) => {
                     for (leaf, spared) in here {
-                        let hops = leaf.hops.iter().filter(|id| ids.contains(*id));
-                        for id in hops.chain([&leaf.id]) {
+                        let others = leaf.others.iter().filter(|id| ids.contains(*id));
+                        for id in others.chain([&leaf.id]) {
                             self.close_api(&connection, leaf, id, spared, due).await;
                         }
                     }
@@ -96,7 +96,11 @@ impl RecordedTyks<'_> {
             return;
         }
         let answers = self.sync.read_copies(connection, id).await;
-        let mut shown = answers.iter().flatten().flatten();
+        let mut shown = answers
+            .iter()
+            .flatten()
+            .flatten()
+            .filter(|document| id == leaf.id || !is_forwarder(document));
         let Some(open) = shown.find(|document| !spared.includes(document)) else {
             due.is_unsure |= answers.iter().any(|answer| answer.as_ref().is_err_and(may_pass));
             return;

@@ -48,7 +48,6 @@ pub(in crate::model) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &Cla
     let plane = merge(class.plane.as_ref(), own.and_then(Plane::of));
     let service =
         find_entry_service(view, entry).unwrap_or_else(|| find_service(view, gateway, class, plane.as_ref()));
-    let plane_fault = managed::find_fault(gateway, class);
     // A managed Service follows the listeners, and a context that cannot be read may name another Service.
     let limits_ports = own_plane.is_none() && !is_held;
     let surroundings = Surroundings {
@@ -56,7 +55,7 @@ pub(in crate::model) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &Cla
         abilities: class.abilities,
         service: service.as_deref().ok().filter(|_| limits_ports),
         entry,
-        unusable: find_unusable(refused, plane_fault, class),
+        unusable: find_unusable(refused, managed::find_fault(gateway, class), class),
         is_held,
     };
     let listeners = listener::judge_all(view, &ListenerOwner::of_gateway(gateway), &surroundings);
@@ -64,10 +63,7 @@ pub(in crate::model) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &Cla
     let hiding_service = find_hiding(service.as_deref().ok(), class);
     let addresses = find_addresses(view, gateway, service);
     let [accepted, mut programmed] = conditions(gateway, class, refused, &listeners, &sets, &addresses);
-    managed::report_fault(plane_fault, &mut programmed);
-    client_certificates::remark_on_connections(gateway, class, &mut programmed);
-    let addresses = addresses.unwrap_or_default();
-    report_static_addresses(view, gateway, &addresses, &mut programmed);
+    add_remarks(view, gateway, class, &addresses, &mut programmed);
     let GatewayAccess { connection, hold } = GatewayAccess::decide(gateway, class, refused);
     let is_programmed = programmed.status == true.into();
     listener::report_kept(&listeners, &mut programmed);
@@ -79,7 +75,7 @@ pub(in crate::model) fn evaluate(view: &View<'_>, gateway: &Gateway, class: &Cla
         verdict: GatewayVerdict {
             demands_certificates: client_certificates::has_strict_port(gateway),
             conditions: [vec![accepted, programmed], of_tls].concat(),
-            addresses,
+            addresses: addresses.unwrap_or_default(),
             keeps_addresses: is_held && own_plane.is_none(),
             may_stay_accepted: is_held && class.keeps_accepted,
             listeners: verdicts,
@@ -130,14 +126,18 @@ fn find_stray_demand(own: Option<&OperatorContext>, class: &ClassFacts) -> Optio
         .or_else(|| class.stray_demand.clone())
 }
 
-fn report_static_addresses(
+/// Adds the fault of a managed data plane to Programmed, and the settings that have no effect.
+fn add_remarks(
     view: &View<'_>,
     gateway: &Gateway,
-    found: &[(&'static str, String)],
+    class: &ClassFacts,
+    found: &Addresses,
     programmed: &mut Condition,
 ) {
+    managed::report_fault(managed::find_fault(gateway, class), programmed);
+    client_certificates::remark_on_connections(gateway, class, programmed);
     if !view.settings.extensions.has(Extension::StaticAddresses) {
-        addresses::report_ignored(gateway, found, programmed);
+        addresses::report_ignored(gateway, found.as_deref().unwrap_or_default(), programmed);
     }
 }
 

@@ -173,7 +173,7 @@ impl<'a> PlainPlanner<'a, '_> {
                     .is_closed(host.as_deref(), path)
                     .then_some(Spared::Nothing)
                     .or_else(|| spared.cloned()),
-                hops: Vec::new(),
+                others: Vec::new(),
             };
             draft.unplanned.push((Arc::clone(parents), leaf.id.clone(), None));
             draft.leaves.push((leaf, Arc::clone(parents)));

@@ -45,13 +45,18 @@ impl<'a> Kept<'a> {
         let key = key.unwrap_or_else(|| choice.name_place());
         let has = |word: &str| is_recorded(&append(&key, word));
         let cors = choice.find_cors();
+        // A user may have removed the annotation, and no request must reach a list past its gate.
+        let has_gate = has(GATE)
+            || choice
+                .limits
+                .is_some_and(|limits| limits.has_networks() || !has(""));
         Self {
             slices: match has(&label_slice(0)) {
                 true => list_slices(choice.rule),
                 false => vec![Default::default()],
             },
             has_preflight: cors.is_some() && has(PREFLIGHT),
-            entry: if has(GATE) { GATE } else { "" },
+            entry: if has_gate { GATE } else { "" },
             origins: cors
                 .filter(|_| has(FOR_ORIGIN))
                 .map(|cors| RequestCheck::Origin(cors.origins.clone())),

@@ -66,12 +66,9 @@ pub(super) fn finish(draft: Draft, claims: &Claims) -> (RouteAnswer, Vec<Offer>)
             parent.keeps_accepted && !parent.listeners.is_empty() && (is_served || is_kept);
         let mut conditions = vec![accepted, draft.resolved.clone()];
         conditions.extend(partially);
-        let gateway = drafted.filter(|_| is_served);
-        conditions.extend(
-            gateway
-                .into_iter()
-                .flat_map(|gateway| report_demands(position, gateway, claims)),
-        );
+        if let Some(gateway) = drafted.filter(|_| is_served) {
+            conditions.extend(report_demands(position, gateway, claims));
+        }
         verdict.parents.push(ParentVerdict {
             parent: parent.parent.clone(),
             gateway: parent.gateway.clone(),

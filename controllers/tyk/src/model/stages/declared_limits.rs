@@ -80,6 +80,8 @@ const COUNTED_FORMS: &str = "with a rate for each address, form bodies that are 
     be lost or get 500 (count by Route there)";
 const H2C_OFFERS: &str = "without TLS, a client's offer of h2c reaches a WebSocket backend, which may drop the body (use HTTPS, or a \
     definition without scopeCheck and versioning)";
+const MIRRORED_BODIES: &str = "a mirrored rule reads each request whole and passes it through a script, so streams hang, and bodies above \
+    1 MiB are not copied and may get 500 (give streams and uploads a rule without a mirror)";
 const SORTED_QUERY: &str = "Tyk sorts and re-encodes the query when it removes the credential, and drops parameters with a \
     semicolon (set keepCredential)";
 const WRONG_COOKIE: &str = "Tyk removes the first cookie whose name begins with that of the credential, which may be another one \
@@ -129,10 +131,7 @@ impl Limit {
                 "every call reaches the backend as application/grpc, so codecs other than Protocol Buffers fail (set \
                  spec.gateway.rawHeaderNames, and use neither a definition nor an AuthenticationFilter)"
             }
-            Self::MirroredBodies => {
-                "a mirrored rule reads each request whole and passes it through a script, so streams hang, and bodies above \
-                 1 MiB are not copied and may get 500 (give streams and uploads a rule without a mirror)"
-            }
+            Self::MirroredBodies => MIRRORED_BODIES,
             Self::UpgradeCookie => {
                 "a WebSocket handshake follows a session, but begins none (load a page of the rule first)"
             }

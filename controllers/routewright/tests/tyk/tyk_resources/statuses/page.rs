@@ -80,7 +80,7 @@ pub(super) fn of_rows() -> BTreeSet<Reason> {
             ["PolicyNotFound", "TokensRejected", "OverlappingPolicies"]
                 .map(|why| reason("httproute", &format!("ResolvedRefs False/{why}"))),
         )
-        // Shown in `tyk_extensions::protection`, `generated` and `logins`.
+        // Shown in `tyk_extensions::protection`, `generated`, `limit_filters` and `logins`.
         .chain(
             [
                 "ResolvedRefs False/FilterNotFound",
@@ -91,6 +91,10 @@ pub(super) fn of_rows() -> BTreeSet<Reason> {
                 "routewright.dev/Authentication False/Bypassed",
                 "routewright.dev/Authentication False/Outranked",
                 "routewright.dev/Authentication False/PathsClosed",
+                "routewright.dev/LimitFilter True/Enforced",
+                "routewright.dev/LimitFilter False/Bypassed",
+                "routewright.dev/LimitFilter False/Outranked",
+                "routewright.dev/LimitFilter False/SourceHidden",
             ]
             .map(|said| reason("httproute", said)),
         )

@@ -8,6 +8,7 @@ use crate::{
         ranked::{
             guards::{name_client_guard, name_guard, name_server_name},
             isolation::Door,
+            rule_match::{FORWARDER, append},
             selectors::name_fronts,
         },
         route::{draft::DraftGateway, parent::Parents, protection::Protection},
@@ -42,8 +43,9 @@ impl Matching<'_> {
                     host: host.clone(),
                     path: choice.matched.path.clone(),
                     spared: spared.cloned(),
-                    hops: hops
+                    others: hops
                         .iter()
+                        .chain([&append(&key, FORWARDER)])
                         .map(|key| self.identify(host.as_deref(), key))
                         .collect(),
                 };

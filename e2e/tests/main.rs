@@ -48,6 +48,7 @@ mod tyk_migration;
 mod tyk_production;
 mod tyk_protected;
 mod tyk_providers;
+mod tyk_public;
 mod tyk_quick_start;
 mod tyk_rollback;
 mod tyk_week;

@@ -225,6 +225,7 @@ pub(super) static PARTS: [SuitePart; 20] = [
         scenarios("chart::admission chart::pipelines chart::tyk chart::keys"),
         scenarios("field_slips::no_slip").with(&[(VERSION_VARIABLE, "1.34"), ("E2E_GARAGE", "2.2")]).busy(),
         scenarios("field_slips::each_slip").with(&[(VERSION_VARIABLE, "1.34"), ("E2E_GARAGE", "2.2")]).busy(),
+        scenarios("chart::hostname_owners").with(&[(VERSION_VARIABLE, "1.34")]),
         scenarios("chart::rollback").with(&[(VERSION_VARIABLE, "1.34")]),
     ]) },
     SuitePart { name: "neighbours", about: "Helm's wait, Argo CD and cert-manager, on a control plane without Pods", members: Members::Rows(&[
@@ -266,6 +267,7 @@ pub(super) static PARTS: [SuitePart; 20] = [
         scenarios("odd_clusters::"),
         scenarios("tyk_migration::"),
         scenarios("tyk_production::"),
+        scenarios("tyk_public::"),
         ON_A_GATEWAY.busy(),
         tests("sync", "real::"),
         tests("gateway_contract", ""),

@@ -15,6 +15,11 @@ use crate::tyk_access::tally;
 /// Enough for the Service to choose each Pod of Tyk.
 const REQUESTS: usize = 30;
 const RATE: usize = 5;
+const ADDRESS_HEADERS: &str = "X-Real-IP X-Forwarded-For x-forwarded-for Client-IP X-Client-IP True-Client-IP \
+    X-Original-Forwarded-For X_Real_IP X_Forwarded_For";
+/// The ends of the other names with `X-Forwarded-`.
+const FORWARDED: &str = "Host Proto Port Prefix Path Uri Method Scheme Protocol Ssl Server By Client-Cert User Email Groups \
+    Preferred-Username Access-Token";
 
 /// A Pod that sends requests.
 struct Client {
@@ -40,11 +45,19 @@ impl Client {
     /// Sends each request on a connection of its own.
     fn ask_as(&self, other: &Self, path: &str) -> Result<Vec<Answer>> {
         let forged = &other.address;
-        let request = format!(
-            "GET {path} HTTP/1.1\r\nHost: {FILES_HOST}\r\nConnection: close\r\nX-Real-IP: {forged}\r\n\
-             X-Forwarded-For: {forged}\r\nx-forwarded-for: {forged}, {forged}\r\nForwarded: for={forged};host=forged\r\n\
-             X-Forwarded-Host: forged\r\nX-Forwarded-Proto: forged\r\nX-Forwarded-Port: forged\r\nX-Forwarded-Prefix: /forged\r\n\r\n"
+        let mut request =
+            format!("GET {path} HTTP/1.1\r\nHost: {FILES_HOST}\r\nForwarded: for={forged};host=forged\r\n");
+        request.extend(
+            ADDRESS_HEADERS
+                .split(' ')
+                .map(|name| format!("{name}: {forged}\r\n")),
         );
+        request.extend(
+            FORWARDED
+                .split(' ')
+                .map(|end| format!("X-Forwarded-{end}: forged\r\n")),
+        );
+        request.push_str("Connection: close\r\n\r\n");
         let input = format!("{}:80 {}\n{request}", self.gateway.address, request.len());
         let words = ["-n", "files", "exec", "-i", self.name, "--", "/app", "relay"];
         let output = sh::run_with_input(

@@ -23,6 +23,7 @@ mod field_slips;
 mod garage_chart;
 mod garage_nodes;
 mod garage_operator;
+mod incidents;
 mod installed;
 mod login;
 mod mistakes;

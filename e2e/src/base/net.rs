@@ -41,7 +41,10 @@ impl NetNs {
     }
 
     /// Opens a free port on the loopback of the namespace.
-    pub(crate) fn listen(&self) -> std::io::Result<TcpListener> {
+    ///
+    /// # Errors
+    /// The system's own.
+    pub fn listen(&self) -> std::io::Result<TcpListener> {
         let ns = Arc::clone(&self.0);
         std::thread::spawn(move || {
             move_into_link_name_space(ns.as_fd(), Some(LinkNameSpaceType::Network))?;

@@ -253,6 +253,7 @@ pub(super) static PARTS: [SuitePart; 20] = [
         scenarios("disturbed::conformity"),
     ]) },
     SuitePart { name: REAL_TYK, about: "documents and requests on the Tyk Gateway in TYK_GATEWAY_BIN", members: Members::Rows(&[
+        scenarios("incidents::").with(PREBUILT_GARAGE),
         scenarios("tyk_week::"),
         scenarios("tyk_rollback::"),
         scenarios("tyk_many_sites::").with(PREBUILT_GARAGE).busy(),

@@ -20,6 +20,8 @@ const RATTLER: &str = "py-rattler==0.28.0";
 const PYTHON_CLIENTS: &str = "boto3==1.44.5 awscli==1.46.2 barman==3.19.1 botocore==1.44.23 colorama==0.4.6 docutils==0.19 \
                               jmespath==1.1.0 psycopg2-binary==2.9.13 pyasn1==0.6.5 python-dateutil==2.9.0.post0 PyYAML==6.0.5 \
                               rsa==4.7.2 s3transfer==0.19.5 six==1.17.0 urllib3==2.8.1";
+/// An OpenTelemetry collector, from its makers.
+const ROTEL: &str = "rotel==0.0.1a15";
 /// A generator of sites.
 const VITEPRESS: &str = "vitepress@1.6.4";
 
@@ -76,6 +78,11 @@ pub const TRAEFIK: Package = pin(
 pub(crate) const OAUTH2_PROXY: Package = pin(
     "oauth2-proxy=7.15.1=ha8f183a_0",
     "8783036839c1f9ea9bf7225aa0c2ac33243628e574385eea63865077d99835f5",
+);
+/// A Prometheus that scrapes and evaluates rules. It receives no OTLP.
+pub const PROMETHEUS: Package = pin(
+    "prometheus=2.34.0=ha8f183a_0",
+    "8fa3d0b91d722c2e98ce9f74f497f9e5a7134f60cd9454766a84bd887b948954",
 );
 /// An S3 client.
 pub const RCLONE: Package = pin(
@@ -246,6 +253,18 @@ impl Prebuilt {
         pip.args(PYTHON_CLIENTS.split(' ')).arg("--target");
         let pins = hex::encode(Sha256::digest(PYTHON_CLIENTS));
         self.install_with(&format!("python-clients-{pins:.12}"), pip)
+    }
+
+    /// Returns the program of the collector Rotel.
+    ///
+    /// # Errors
+    /// When pip is missing or fails.
+    pub fn fetch_collector(&self) -> Result<PathBuf> {
+        let pip = sh::command(
+            "python3",
+            ["-m", "pip", "install", "--quiet", "--no-deps", ROTEL, "--target"],
+        );
+        Ok(self.install_with(ROTEL, pip)?.join("rotel/rotel-agent"))
     }
 
     /// Returns a `node_modules` with VitePress.

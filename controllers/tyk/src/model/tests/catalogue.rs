@@ -520,17 +520,17 @@ fn row_37_the_loser_of_a_collision_is_told_who_won() {
 
 #[test]
 fn a_route_without_a_document_is_refused_and_not_counted_also_while_no_listener_serves() {
-    // given a value that decoding would not let through: a seed of the property above
-    let mut objects = world(9_281_684_421_120_532_168);
-    objects.retain(|o| o.id().0 != Kind::HttpRoute || *o.id().1 == key("shop", "a"));
-    let mut model = model(&objects);
-    let reasons = |model: &Model| -> Vec<String> {
-        let parents = &model.route(&key("shop", "a")).unwrap().parents;
-        parents.iter().map(|p| said(&p.conditions, "Accepted")).collect()
-    };
-    let before = reasons(&model);
-    assert!(before[0] == "False TranslationFailed", "{before:?}");
-    // when no listener is valid any longer, then the answer is the same
-    model.apply(seen(service("infra", "tyk", &[1])));
-    assert_eq!(reasons(&model), before);
+    // given a value that decoding would not let through
+    let mut refused = rule("/", vec![backend("web", 80)]);
+    refused.filters_mut().request_headers.set = [("X-A".to_owned(), "$secret_env.X".to_owned())].into();
+    let mut world = World::new().with(with_rules("a", &["a.example.com"], vec![refused]));
+    // then the answer is the same, also when no listener is valid any longer
+    for port in [80, 1] {
+        world.put(service("infra", "tyk", &[port]));
+        assert_eq!(
+            said(&world.parent("a").conditions, "Accepted"),
+            "False TranslationFailed"
+        );
+        assert!(world.edge().listeners.iter().all(|one| one.attached_routes == 0));
+    }
 }

@@ -720,6 +720,9 @@ fn a_probed_handle_says_its_phase_and_nothing_else_is_said_of_others() {
     let report = report_on(verdict(HandlePhase::Pending, HandleReason::Unauthorized));
     assert_eq!(only(&report), ("Ready", false, "Unauthorized"));
     assert!(phase_is(&report, "Pending"));
+    assert_eq!(report.outcome, Outcome::RequeueAfter(HANDLE_INTERVAL));
+
+    let report = report_on(verdict(HandlePhase::Pending, HandleReason::TokenNotFound));
     assert!(matches!(report.outcome, Outcome::Waiting { retry, .. } if retry == HANDLE_INTERVAL));
 
     let report = report_on(None);

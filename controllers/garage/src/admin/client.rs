@@ -301,10 +301,26 @@ impl GarageAdmin for AdminClient {
         let call = request.call();
         match request {
             ObjectRequest::List(bucket, after) => {
-                return S3Call::new(&self.http, call, bucket)?.list(after).await;
+                return S3Call::new(
+                    &self.http.client,
+                    self.http.timeout,
+                    self.http.body_cap,
+                    call,
+                    bucket,
+                )?
+                .list(after)
+                .await;
             }
             ObjectRequest::Delete(bucket, names) => {
-                S3Call::new(&self.http, call, bucket)?.delete(names).await?
+                S3Call::new(
+                    &self.http.client,
+                    self.http.timeout,
+                    self.http.body_cap,
+                    call,
+                    bucket,
+                )?
+                .delete(names)
+                .await?
             }
             ObjectRequest::AbortUploads(id) => {
                 let body = json!({ "bucketId": id.as_str(), "olderThanSecs": 0 });

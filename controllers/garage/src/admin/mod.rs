@@ -8,6 +8,7 @@ mod documents;
 mod endpoint;
 mod error;
 mod keys;
+mod object_requests;
 mod object_url;
 mod objects;
 mod rules;
@@ -26,9 +27,9 @@ pub use keys::{
     Credentials, KeyAnswer, KeyBucket, KeyId, KeyInfo, KeyRequest, KeyRights, KeySettings, ListedBucket,
     ListedKey, Permissions, SecretKey,
 };
+pub use object_requests::{ObjectRequest, S3Api, S3Bucket};
 #[cfg(any(test, feature = "testing"))]
 pub(crate) use objects::PAGE;
-pub use objects::{ObjectRequest, S3Api, S3Bucket};
 pub use rules::{
     CorsRule, Expiration, LifecycleRule, RoutingCondition, RoutingRedirect, RoutingRule, RuleFilter,
     UploadExpiration,

@@ -1,16 +1,18 @@
-//! The requests that empty a bucket, and their transport to the S3 API. No error quotes a URL or the name of an object: the
+//! Sends the requests that empty a bucket to the S3 API. No error quotes a URL or the name of an object: the
 //! URLs are signed.
+
+use std::time::Duration;
 
 use jiff::Timestamp;
 use reconcile_kit::http::{BodyError, LimitedBody, describe_error};
-use reqwest::{RequestBuilder, StatusCode};
+use reqwest::{Client, RequestBuilder, StatusCode};
 use rusty_s3::{
     S3Action as _, UrlStyle,
     actions::{DeleteObjectsResponse, ListObjectsV2, ObjectIdentifier},
 };
 
 use super::{
-    AdminError, AdminErrorClass, AdminHttp, BucketId, Call, Credentials, Endpoint,
+    AdminError, AdminErrorClass, Call, Credentials, Endpoint, S3Api, S3Bucket,
     object_url::{VALIDITY, sign_deletion, sign_plain_slashes},
 };
 
@@ -24,52 +26,10 @@ const CODES: [&str; 4] = [
     "NoSuchBucket",
 ];
 
-/// The S3 API of a Garage.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct S3Api {
-    /// Its URL.
-    pub endpoint: Endpoint,
-    /// The region in signatures.
-    pub region: String,
-}
-
-/// One bucket, as one key reaches it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct S3Bucket {
-    /// The API that serves the bucket.
-    pub api: S3Api,
-    /// The key that signs.
-    pub credentials: Credentials,
-    /// The key's local alias of the bucket.
-    pub alias: &'static str,
-}
-
-/// One call about the contents of a bucket.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ObjectRequest<'a> {
-    /// Lists one page of the names after the given one. Only this request has names in its answer.
-    List(&'a S3Bucket, Option<&'a str>),
-    /// Deletes the objects with these names.
-    Delete(&'a S3Bucket, &'a [String]),
-    /// Aborts all unfinished uploads. Garage deletes a bucket in spite of them, and keeps their parts.
-    AbortUploads(&'a BucketId),
-}
-
-impl ObjectRequest<'_> {
-    /// Returns the name of the call.
-    #[must_use]
-    pub fn call(self) -> Call {
-        match self {
-            Self::List(..) => Call::ListObjectsV2,
-            Self::Delete(..) => Call::DeleteObjects,
-            Self::AbortUploads(_) => Call::CleanupIncompleteUploads,
-        }
-    }
-}
-
 /// One call to the S3 API.
 pub(super) struct S3Call<'a> {
-    http: &'a AdminHttp,
+    client: &'a Client,
+    body_cap: usize,
     call: Call,
     endpoint: &'a Endpoint,
     bucket: rusty_s3::Bucket,
@@ -78,18 +38,25 @@ pub(super) struct S3Call<'a> {
 }
 
 impl<'a> S3Call<'a> {
-    pub(super) fn new(http: &'a AdminHttp, call: Call, target: &'a S3Bucket) -> Result<Self, AdminError> {
+    pub(super) fn new(
+        client: &'a Client,
+        timeout: Duration,
+        body_cap: usize,
+        call: Call,
+        target: &'a S3Bucket,
+    ) -> Result<Self, AdminError> {
         let S3Api { endpoint, region } = &target.api;
         let Credentials { id, secret } = &target.credentials;
         let bucket = rusty_s3::Bucket::new(endpoint.0.clone(), UrlStyle::Path, target.alias, region.clone())
             .map_err(|error| AdminError::new(AdminErrorClass::Invalid, call, endpoint, &error.to_string()))?;
         Ok(Self {
-            http,
+            client,
+            body_cap,
             call,
             endpoint,
             bucket,
             key: rusty_s3::Credentials::new(id.as_str(), secret.expose()),
-            deadline: tokio::time::Instant::now() + http.timeout,
+            deadline: tokio::time::Instant::now() + timeout,
         })
     }
 
@@ -99,7 +66,7 @@ impl<'a> S3Call<'a> {
         if let Some(name) = after {
             action.with_start_after(name);
         }
-        let answer = self.send(self.http.client.get(action.sign(VALIDITY))).await?;
+        let answer = self.send(self.client.get(action.sign(VALIDITY))).await?;
         let page = ListObjectsV2::parse_response(&answer).map_err(|_| self.reject_answer())?;
         Ok(page.contents.into_iter().map(|object| object.key).collect())
     }
@@ -118,7 +85,7 @@ impl<'a> S3Call<'a> {
         }
         let mut action = self.bucket.delete_objects(Some(&self.key), batch.iter());
         action.set_quiet(true);
-        let request = self.http.client.post(action.sign(VALIDITY));
+        let request = self.client.post(action.sign(VALIDITY));
         let (body, digest) = action.body_with_md5();
         let answer = self
             .send(request.header("content-md5", digest).body(body))
@@ -136,12 +103,12 @@ impl<'a> S3Call<'a> {
     async fn delete_by_url(&self, name: &str) -> Result<(), AdminError> {
         let url = sign_deletion(&self.bucket, &self.key, name, Timestamp::now());
         if let Some(plain) = sign_plain_slashes(&url, &self.key) {
-            match self.send(self.http.client.delete(plain)).await {
+            match self.send(self.client.delete(plain)).await {
                 Err(error) if error.class() == AdminErrorClass::Unauthorized => {}
                 answer => return answer.map(drop),
             }
         }
-        self.send(self.http.client.delete(url)).await.map(drop)
+        self.send(self.client.delete(url)).await.map(drop)
     }
 
     async fn send(&self, request: RequestBuilder) -> Result<String, AdminError> {
@@ -155,7 +122,7 @@ impl<'a> S3Call<'a> {
             .await
             .map_err(|error| self.build_transport_error(error))?;
         let status = response.status();
-        let text = match LimitedBody::new(response, self.http.body_cap).read_all().await {
+        let text = match LimitedBody::new(response, self.body_cap).read_all().await {
             Ok(bytes) => String::from_utf8_lossy(&bytes).into_owned(),
             Err(BodyError::Transport(error)) => return Err(self.build_transport_error(error)),
             Err(too_large) => return Err(self.build_error(AdminErrorClass::TooLarge, &too_large.to_string())),

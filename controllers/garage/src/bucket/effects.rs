@@ -13,8 +13,8 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::{
-    BlockReason, BucketController, BucketPlan, BucketState, Creation, Doubt, DriveError, End, Known,
-    Recorder, Refusal, RefusalReason, Usage, WantedBucket, Work,
+    BlockReason, BucketController, BucketPlan, BucketState, Creation, Doubt, DriveError, End, FINALIZER,
+    Known, Recorder, Refusal, RefusalReason, Usage, WantedBucket, Work,
     alias_binds::AliasBinds,
     doubts::Doubts,
     drive,
@@ -40,9 +40,6 @@ use crate::{
     },
     last_access::LastAccess,
 };
-
-/// Keeps a deleted GarageBucket until its bucket is deleted or retained.
-pub const FINALIZER: &str = "routewright.dev/garage-bucket";
 
 /// The calls of [`BucketController`] to Garage.
 pub struct BucketEffects {

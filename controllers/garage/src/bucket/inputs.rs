@@ -10,6 +10,8 @@ use super::{
 };
 use crate::{admin::WebsiteDocuments, facts::Bucket};
 
+/// Keeps a deleted GarageBucket until its bucket is deleted or retained.
+pub const FINALIZER: &str = "routewright.dev/garage-bucket";
 /// Annotation that records the reservation alias before the bucket is created.
 pub const RESERVATION_ANNOTATION: &str = "garage.rajsingh.info/bucket-reservation-alias";
 /// Annotation that lists, separated by commas, the global aliases that were or are about to be bound for this

@@ -42,10 +42,10 @@ mod way_back;
 pub(crate) use alias_moves::{on_alias_move, on_alias_release};
 pub use controller::BucketController;
 pub use drive::{DriveError, Recorder, drive};
-pub use effects::{BucketEffects, FINALIZER};
+pub use effects::BucketEffects;
 pub use inputs::{
-    ALIASES_ANNOTATION, Creation, Deletion, Doubt, Known, RESERVATION_ANNOTATION, Size, Unsupported,
-    WantedBucket, parse_aliases, website_documents,
+    ALIASES_ANNOTATION, Creation, Deletion, Doubt, FINALIZER, Known, RESERVATION_ANNOTATION, Size,
+    Unsupported, WantedBucket, parse_aliases, website_documents,
 };
 pub use kept::{KEPT_ANNOTATION, KeptSettings};
 pub(crate) use key_check::KeyCheck;

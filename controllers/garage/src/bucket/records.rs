@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use kube::ResourceExt as _;
-use reconcile_kit::{Report, StatusField};
+use reconcile_kit::Report;
 
 use super::{
     ALIASES_ANNOTATION, KEPT_ANNOTATION, KeptSettings, Known, RESERVATION_ANNOTATION, RULES_ANNOTATION,
@@ -15,6 +15,7 @@ use super::{
     emptying_run::{EMPTYING_ANNOTATION, is_marked},
     inputs::recorded_id,
     parse_aliases, reservation_alias,
+    status::to_records_field,
 };
 use crate::facts::{
     Bucket,
@@ -125,13 +126,6 @@ impl Known {
     }
 }
 
-pub(super) fn to_field(records: &Records) -> StatusField {
-    if records.is_empty() {
-        return StatusField::Clear;
-    }
-    StatusField::Set(serde_json::json!(records))
-}
-
 /// Adds the copy to the report of a run that has not reached its end. `bucket` does not show a `new_reservation` of that run.
 pub(super) fn add_records(report: Report, bucket: &Bucket, new_reservation: Option<String>) -> Report {
     if report.conditions.is_empty() || report.fields.iter().any(|(name, _)| *name == RECORDS) {
@@ -139,5 +133,5 @@ pub(super) fn add_records(report: Report, bucket: &Bucket, new_reservation: Opti
     }
     let mut known = Known::recall(bucket);
     known.reservation = new_reservation.or(known.reservation);
-    report.field(RECORDS, to_field(&known.copy_records()))
+    report.field(RECORDS, to_records_field(&known.copy_records()))
 }

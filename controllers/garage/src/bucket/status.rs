@@ -6,7 +6,7 @@ use reconcile_kit::StatusField;
 use routewright_crds::{WebsiteConfigStatus, bucket::QuotaUsage};
 use serde_json::Value;
 
-use super::{KeptSettings, records, rules::RulesOutcome};
+use super::{KeptSettings, rules::RulesOutcome};
 use crate::{
     admin::{BucketId, BucketInfo, WebsiteDocuments},
     facts::bucket::RECORDS,
@@ -78,9 +78,16 @@ impl StatusProjection {
             ("websiteConfig", to_field(config.as_ref())),
             ("quotaUsage", to_field(Some(&self.usage.to_status()))),
             ("size", text(&self.usage.size())),
-            (RECORDS, records::to_field(&self.records)),
+            (RECORDS, to_records_field(&self.records)),
         ]
     }
+}
+
+pub(super) fn to_records_field(records: &BTreeMap<&'static str, String>) -> StatusField {
+    if records.is_empty() {
+        return StatusField::Clear;
+    }
+    StatusField::Set(serde_json::json!(records))
 }
 
 fn to_field<T: serde::Serialize>(value: Option<&T>) -> StatusField {

@@ -17,6 +17,8 @@ use crate::support::*;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Again {
     Every(u64),
+    /// Every minute, for a fault that does not pass by itself.
+    Probe,
     Backoff,
     Once(u64),
 }
@@ -25,6 +27,7 @@ impl Again {
     fn words(self) -> String {
         match self {
             Self::Every(seconds) => format!("{seconds} s"),
+            Self::Probe => "60 s".to_owned(),
             Self::Backoff => "1 s, doubled up to 5 min".to_owned(),
             Self::Once(seconds) => format!("{seconds} s, once"),
         }
@@ -34,14 +37,14 @@ impl Again {
     fn event(self) -> &'static str {
         match self {
             Self::Every(60) | Self::Once(_) => "Normal",
-            Self::Every(_) | Self::Backoff => "Warning",
+            Self::Every(_) | Self::Probe | Self::Backoff => "Warning",
         }
     }
 
     /// How often in an hour, with the jitter of 10 %.
     fn in_an_hour(self) -> std::ops::RangeInclusive<u64> {
         match self {
-            Self::Every(60) => 53..=67,
+            Self::Every(60) | Self::Probe => 53..=67,
             Self::Every(300) => 10..=14,
             Self::Every(other) => panic!("every {other} s?"),
             // 1 + 2 + … + 256 s, then every 5 minutes.
@@ -285,42 +288,42 @@ const HANDLES: [Row; 14] = [
         "neither address nor reference",
         "InvalidSpec",
         "Pending",
-        Every(60),
+        Again::Probe,
         "spec.connectTo.adminApiEndpoint: is needed",
     ),
     row(
         "the address is no URL",
         "InvalidSpec",
         "Pending",
-        Every(60),
+        Again::Probe,
         "spec.connectTo.adminApiEndpoint: ",
     ),
     row(
         "the address has a password in it",
         "InvalidSpec",
         "Pending",
-        Every(60),
+        Again::Probe,
         "spec.connectTo.adminApiEndpoint: a user or password",
     ),
     row(
         "no Secret is named",
         "InvalidSpec",
         "Pending",
-        Every(60),
+        Again::Probe,
         "spec.connectTo.adminTokenSecretRef: is needed",
     ),
     row(
         "`clusterRef` leads in a circle",
         "InvalidSpec",
         "Pending",
-        Every(60),
+        Again::Probe,
         "spec.connectTo.clusterRef: leads in a circle",
     ),
     row(
         "`clusterRef` leads into another namespace",
         "InvalidSpec",
         "Pending",
-        Every(60),
+        Again::Probe,
         "spec.connectTo.clusterRef.namespace: ",
     ),
     row(
@@ -348,35 +351,35 @@ const HANDLES: [Row; 14] = [
         "the Secret may not be read",
         "TokenUnreadable",
         "Pending",
-        Every(60),
+        Again::Probe,
         "spec.connectTo.adminTokenSecretRef: Secret garage-admin cannot be read",
     ),
     row(
         "the token is empty, or not visible ASCII",
         "InvalidToken",
         "Pending",
-        Every(60),
+        Again::Probe,
         "spec.connectTo.adminTokenSecretRef: key admin-token ",
     ),
     row(
         "Garage refuses the token",
         "Unauthorized",
         "Pending",
-        Every(60),
+        Again::Probe,
         "Garage Admin API ",
     ),
     row(
         "Garage does not answer, or not in time, or without quorum",
         "AdminAPIUnreachable",
         "Pending",
-        Every(60),
+        Again::Probe,
         "Garage Admin API ",
     ),
     row(
         "what answers is not Garage, or redirects",
         "NotGarage",
         "Pending",
-        Every(60),
+        Again::Probe,
         "Garage Admin API ",
     ),
 ];

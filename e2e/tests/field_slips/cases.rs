@@ -46,6 +46,7 @@ fn build_value(schema: &Value) -> Value {
         Some("boolean") => json!(true),
         Some("string") if schema["format"] == "date-time" => json!("2100-01-01T00:00:00Z"),
         Some("string") if schema["pattern"].to_string().contains("://") => json!("http://localhost"),
+        Some("string") if schema["pattern"].to_string().contains("[smh]") => json!("1s"),
         Some("string") => json!("a".repeat(schema["minLength"].as_u64().unwrap_or(1) as usize)),
         _ => json!(schema["minimum"].as_f64().unwrap_or(1.0) as i64),
     }

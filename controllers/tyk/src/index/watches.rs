@@ -222,7 +222,9 @@ impl Watches {
                 source,
                 key: new.key(),
                 content: new.take_content()?,
-                reconcile: cached::has_own_status(M::KIND) && old.as_ref().is_none_or(|old| new.differs(old)),
+                // The verdict of a LimitFilter also follows kubectl's annotation, which the cache drops.
+                reconcile: M::KIND == Kind::LimitFilter
+                    || (cached::has_own_status(M::KIND) && old.as_ref().is_none_or(|old| new.differs(old))),
             }),
             Change::Deleted { old } => Some(Message::Gone(source, old.key())),
             Change::Ready => Some(Message::Ready(source)),

@@ -66,7 +66,13 @@ impl LimitFilter {
     /// Reads a LimitFilter.
     pub fn decode(value: &Value) -> Result<Self, DecodeError> {
         let meta = Meta::decode(value, Scope::Namespaced)?;
-        let (limits, problems) = read_strictly(&LIMIT_FIELDS, value, |at| read_spec(at, &meta.key));
+        let (limits, problems) = read_strictly(&LIMIT_FIELDS, value, |at| {
+            if has_blank_list(value) {
+                at.field("allow")
+                    .refuse("must have an entry; remove the field to admit every address");
+            }
+            read_spec(at, &meta.key)
+        });
         Ok(Self {
             meta,
             limits: Arc::new(limits),
@@ -75,15 +81,22 @@ impl LimitFilter {
     }
 }
 
+/// Whether `allow` is written without entries. Tyk takes an empty list for no list. The API server drops a bare `allow:`, which
+/// then shows only in kubectl's copy of the manifest.
+fn has_blank_list(object: &Value) -> bool {
+    const ALLOW: &str = "/spec/allow";
+    if let Some(list) = object.pointer(ALLOW) {
+        return list.is_null() || list.as_array().is_some_and(Vec::is_empty);
+    }
+    let copy = object.pointer("/metadata/annotations/kubectl.kubernetes.io~1last-applied-configuration");
+    let applied = copy.and_then(|text| text.as_str()?.parse::<Value>().ok());
+    applied.is_some_and(|manifest| manifest.pointer(ALLOW) == Some(&Value::Null))
+}
+
 fn read_spec(at: Field<'_>, filter: &Key) -> RuleLimits {
     let spec: LimitFilterSpec = at.decode_strict();
     if spec == LimitFilterSpec::default() && !at.has_problems() {
         at.refuse("must have allow, deny or rate");
-    }
-    // Tyk takes an empty list for no list.
-    if spec.allow.as_ref().is_some_and(Vec::is_empty) {
-        at.field("allow")
-            .refuse("must have an entry; remove the field to admit every address");
     }
     RuleLimits {
         filter: filter.clone(),
@@ -171,6 +184,7 @@ mod tests {
         for (fields, wanted) in [
             ("spec: {}", "spec: must have allow"),
             ("spec: {allow: []}", "spec.allow: must have an entry"),
+            ("spec: {allow: null, deny: []}", "spec.allow: must have an entry"),
             ("spec: {allow: 192.0.2.0/24}", "spec.allow: "),
             ("spec: {alow: [192.0.2.0/24], deny: []}", "spec.alow: is unknown"),
             ("spec: {deny: []}, allow: [192.0.2.0/24]", "allow: is unknown"),

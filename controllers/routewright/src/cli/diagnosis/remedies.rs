@@ -203,7 +203,7 @@ const GATEWAY_STEPS: &[StepRow] = &[
     ("Unschedulable", "", Pods, DATA_PLANE),
     ("ImageUnavailable", "", Pods, DATA_PLANE),
     ("ContainerNotCreated", "", Pods, DATA_PLANE),
-    ("RedisUnreachable", "", Describe, "Start Redis, or let Tyk reach it. Tyk reconnects by itself, and serves open routes meanwhile."),
+    ("RedisUnreachable", "", Describe, "Start Redis, or let Tyk reach it. Tyk reconnects by itself. Rules without keys or rates still work."),
     ("Pending", "Deployment ", Pods, DATA_PLANE),
     ("Pending", "", Symptom, CLASS),
     ("AddressNotAssigned", "", Plain, "Give the Gateway's Service an address: install a load balancer provider, or use the type ClusterIP."),

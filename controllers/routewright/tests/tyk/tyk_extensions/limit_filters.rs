@@ -230,6 +230,14 @@ fn a_missing_invalid_or_foreign_filter_closes_its_rules_until_it_is_repaired() {
         site.await_both("GET /a", [500, 500]);
         site.edit_limit("{alow: null, allow: [127.0.0.4]}");
         site.await_both("GET /a", [200, 403]);
+        // kubectl turns a bare `allow:` into the removal of the field.
+        let applied =
+            json!({"kubectl.kubernetes.io/last-applied-configuration": r#"{"spec": {"allow": null}}"#});
+        let patch = json!({"metadata": {"annotations": applied}, "spec": {"allow": null}});
+        site.server.edit("LimitFilter", "shop", "office", patch);
+        site.await_both("GET /a", [500, 500]);
+        site.edit_limit(OFFICE);
+        site.await_both("GET /a", [200, 403]);
         site.server.delete("LimitFilter", "shop", "office");
         site.await_both("GET /a", [500, 500]);
     });

@@ -32,7 +32,9 @@ pub(super) fn read_filters(list: Field<'_>, needs: &Needs) -> (Filters, FilterIn
         let is_limit = name == "extensionRef" && settings.field("kind").text() == Some(LIMIT_KIND);
         let slot = if is_limit { LIMIT_KIND } else { name };
         if seen.contains(&slot) && name != "requestMirror" {
-            let remedy = if name == "extensionRef" {
+            let remedy = if is_limit {
+                "put the networks and the rate into one LimitFilter"
+            } else if name == "extensionRef" {
                 "keep one of each kind, or give each a rule and a path of its own"
             } else {
                 "merge the two filters"

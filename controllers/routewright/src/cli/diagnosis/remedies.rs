@@ -91,6 +91,7 @@ const BUCKET_STEPS: &[StepRow] = &[
     ("KeyNotReady", "", Plain, "Make the GarageKey that the message names ready."),
     ("LocalAliasTaken", "", Edit, "Choose another alias in spec.localAliases, or remove the alias from the other bucket."),
     ("EmptyingScheduled", "", Patch(RETAIN), "Wait: Routewright deletes the objects after a minute. To keep them, set spec.deletionPolicy: Retain now."),
+    ("SuccessorUnprotected", "", Plain, "Give the GarageBucket that the message names the same protection or private: false, or delete it."),
     ("BucketDeleted", "", Plain, "Wait for the client that owns the remaining finalizer."),
     ("Emptying", "", Plain, "Wait: Routewright deletes the objects, and then the bucket."),
     ("EmptyingFailed", "", Plain, "Remove the cause that the message names. Routewright retries."),

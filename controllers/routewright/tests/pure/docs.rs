@@ -250,6 +250,7 @@ fn every_reason_of_gateway_api_on_tyk_is_explained_and_no_other() {
             "OverlappingPolicies",
             "Outranked",
             "Bypassed",
+            "SourceHidden",
             "ClosedByDemand",
         ])
         .map(str::to_owned)

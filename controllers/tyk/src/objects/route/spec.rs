@@ -69,6 +69,8 @@ impl HttpRoute {
             self.hostnames
                 .extend(name.filter(|name| !self.hostnames.contains(name)));
         }
+        // The cache keeps the list, and most routes have one hostname.
+        self.hostnames.shrink_to_fit();
         let kind = self.meta.key.kind;
         self.rules = rules.items().map(|at| read_rule(at, kind)).collect();
         if !rules.is_set() && kind != KeyKind::GrpcRoute {

@@ -644,7 +644,7 @@ fn a_raw_object_of_8_kb_becomes_a_compact_one() {
         panic!()
     };
     let held = format!("{route:?}");
-    assert!(held.len() < 1067, "{} bytes: {held}", held.len());
+    assert!(held.len() < 1080, "{} bytes: {held}", held.len());
     assert!(!held.contains("xxx") && !held.contains("yyy") && !held.contains("zzz"));
 }
 

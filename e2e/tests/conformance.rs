@@ -9,7 +9,7 @@ async fn what_the_source_allows_of_the_core_passes() {
     scenario("what_the_source_allows_of_the_core_passes", async |s| {
         let outcome = conformance::run(s.cluster, Which::Double, conformance::RunOptions::default()).await?;
         assert_eq!(outcome.wrong(), Vec::<String>::new(), "{}", outcome.table());
-        assert_eq!((outcome.status(), outcome.core()), ((15, 15), (27, 37)));
+        assert_eq!((outcome.status(), outcome.core()), ((17, 17), (29, 40)));
         Ok(())
     })
     .await;

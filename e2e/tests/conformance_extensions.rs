@@ -14,7 +14,7 @@ async fn with_extensions_the_whole_core_passes() {
         };
         let outcome = conformance::run(s.cluster, Which::Double, options).await?;
         assert_eq!(outcome.wrong(), Vec::<String>::new(), "{}", outcome.table());
-        assert_eq!(outcome.core(), (37, 37));
+        assert_eq!(outcome.core(), (40, 40));
         Ok(())
     })
     .await;

@@ -1,7 +1,7 @@
 apiVersion: gateway.networking.k8s.io/v1
-date: "2027-01-01T16:32:23Z"
+date: "2027-01-02T10:45:54Z"
 gatewayAPIChannel: standard
-gatewayAPIVersion: v1.6.3
+gatewayAPIVersion: v1.7.0
 implementation:
   contact:
   - https://routewright.dev
@@ -16,7 +16,7 @@ profiles:
     result: success
     statistics:
       Failed: 0
-      Passed: 36
+      Passed: 40
       Skipped: 0
   extended:
     result: success
@@ -59,10 +59,15 @@ profiles:
     unsupportedFeatures:
     - BackendTLSPolicy
     - BackendTLSPolicySANValidation
+    - ClusterTrustBundle
+    - GatewayAddressRoutability
+    - GatewayAddressRoutabilityCluster
     - GatewayBackendClientCertificate
     - GatewayHTTPSListenerDetectMisdirectedRequests
-    - HTTPRouteRetry
-    - HTTPRouteRetryBackendTimeout
+    - GatewayListenerFilters
+    - GatewayRouteHostnameIntersectionPrecedence
+    - HTTPRouteBackendURLRewrite
+    - HTTPRouteRetryCodes
     - HTTPRouteRetryConnectionError
   name: GATEWAY-HTTP
   summary: Core tests succeeded. Extended tests succeeded.
@@ -70,7 +75,7 @@ profiles:
     result: success
     statistics:
       Failed: 0
-      Passed: 14
+      Passed: 17
       Skipped: 0
   extended:
     result: success
@@ -88,7 +93,17 @@ profiles:
     - GatewayStaticAddresses
     - ListenerSet
     unsupportedFeatures:
+    - BackendTLSPolicy
+    - BackendTLSPolicySANValidation
+    - ClusterTrustBundle
+    - GatewayAddressRoutability
+    - GatewayAddressRoutabilityCluster
     - GatewayBackendClientCertificate
     - GatewayHTTPSListenerDetectMisdirectedRequests
+    - GatewayListenerFilters
+    - GatewayRouteHostnameIntersectionPrecedence
   name: GATEWAY-GRPC
   summary: Core tests succeeded. Extended tests succeeded.
+succeededProvisionalTests:
+- GatewayPreserveForeignConditions
+- HTTPRoutePreserveForeignStatus

@@ -36,14 +36,19 @@ impl Cluster {
     /// When the module cannot be had or the API server refuses.
     pub async fn gateway_crds(&self, channel: &str) -> Result<()> {
         self.once(&format!("Gateway API CRDs {channel}"), async {
-            for file in yaml_files(&Prebuilt::open()?.gateway_crds()?.with_file_name(channel))? {
-                if file.file_name().is_some_and(|n| n != "kustomization.yaml") {
-                    self.apply(&fs::read_to_string(&file).at("read", &file)?)?;
-                }
-            }
-            self.established()
+            self.apply_bundle(&Prebuilt::open()?.gateway_crds()?.with_file_name(channel))
         })
         .await
+    }
+
+    /// Installs the CRDs in a folder of Gateway API, and waits until they are served.
+    pub(crate) fn apply_bundle(&self, folder: &Path) -> Result<()> {
+        for file in yaml_files(folder)? {
+            if file.file_name().is_some_and(|n| n != "kustomization.yaml") {
+                self.apply(&fs::read_to_string(&file).at("read", &file)?)?;
+            }
+        }
+        self.established()
     }
 
     /// Waits until every CRD is served: its condition says that it will be, discovery and the handler of its objects

@@ -31,10 +31,11 @@ pub const CONTROLLER: &str = "routewright.dev/tyk";
 pub const PROFILE: &str = "GATEWAY-HTTP";
 /// The further profile of a run with extensions, and its core tests.
 const GRPC_PROFILE: &str = "GATEWAY-GRPC";
-const GRPC_CORE: [&str; 4] = [
+const GRPC_CORE: [&str; 5] = [
     "GRPCExactMethodMatching",
     "GRPCRouteHeaderMatching",
     "GRPCRouteListenerHostnameMatching",
+    "GRPCRouteMultipleGateways",
     "GRPCRouteWeight",
 ];
 
@@ -73,16 +74,16 @@ const EXACT: Expected = Expected::LeftOut(
 );
 const HEADERS: Expected = Expected::LeftOut("Matches", "`headers`: not supported");
 
-/// The core tests of the profile. `GatewayInvalidParametersRef` was one up to v1.6.1; v1.6.3 counts it under the extended
-/// feature GatewayInfrastructure, of which the rest asks for infrastructure of one's own. It is run all the same.
-pub const CORE: [(&str, Expected); 37] = [
+/// The core tests of the profile.
+pub const CORE: [(&str, Expected); 40] = [
     ("GatewayClassObservedGenerationBump", Expected::Status),
-    ("GatewayInvalidParametersRef", Expected::Status),
     ("GatewayInvalidRouteKind", Expected::Status),
     ("GatewayInvalidTLSConfiguration", Expected::Status),
     ("GatewayListenerUnsupportedProtocol", Expected::Status),
     ("GatewayModifyListeners", Expected::Status),
+    ("GatewayNameMaximumLength", Expected::Status),
     ("GatewayObservedGenerationBump", Expected::Status),
+    ("GatewayPreserveForeignConditions", Expected::Status),
     ("GatewaySecretInvalidReferenceGrant", Expected::Status),
     ("GatewaySecretMissingReferenceGrant", Expected::Status),
     ("GatewaySecretReferenceGrantAllInNamespace", Expected::Status),
@@ -119,6 +120,7 @@ pub const CORE: [(&str, Expected); 37] = [
         Expected::Traffic,
     ),
     ("HTTPRoutePathMatchOrder", EXACT),
+    ("HTTPRoutePreserveForeignStatus", Expected::Status),
     (
         "HTTPRouteRedirectHostAndStatus",
         Expected::LeftOut(
@@ -131,6 +133,7 @@ pub const CORE: [(&str, Expected); 37] = [
         "HTTPRouteRequestHeaderModifier",
         Expected::LeftOut("Filters", "`RequestHeaderModifier`: `add` is not supported"),
     ),
+    ("HTTPRouteRuleOrder", EXACT),
     ("HTTPRouteServiceTypes", EXACT),
     ("HTTPRouteSimpleSameNamespace", Expected::Traffic),
     ("HTTPRouteWeight", Expected::Traffic),
@@ -231,15 +234,9 @@ impl Outcome {
                 lines.push(format!("{name} did not run"));
             }
         }
-        for name in BESIDES {
-            if !self.tests.contains_key(name) {
-                lines.push(format!("{name} did not run"));
-            }
-        }
         let has_run = |name: &&str| self.tests.get(*name).is_some_and(|t| t.0 != Verdict::Skipped);
-        let absent = GRPC_CORE
-            .into_iter()
-            .filter(|name| self.extensions && !has_run(name));
+        let of_grpc = GRPC_CORE.into_iter().filter(|_| self.extensions);
+        let absent = BESIDES.into_iter().chain(of_grpc).filter(|name| !has_run(name));
         lines.extend(absent.map(|name| format!("{name} did not run")));
         let features = self.extended_features().len();
         let least = if self.managed {
@@ -312,7 +309,12 @@ impl Outcome {
 pub async fn run(cluster: &'static Cluster, which: Which, options: RunOptions) -> Result<Outcome> {
     // The suite's namespaces have fixed names.
     cluster.require_disposable()?;
+    // The suite demands the CRDs of its own version. They upgrade the older bundle on which all other scenarios run.
     cluster.gateway_crds("standard").await?;
+    let module = cluster
+        .tools()
+        .go_module("gateway-api", "sigs.k8s.io/gateway-api")?;
+    cluster.apply_bundle(&module.join("config/crd/standard"))?;
     cluster.product_crds().await?;
     cluster.load_part(Part::GatewayApi).await?;
     cluster.load_part(Part::Pause).await?;
@@ -612,8 +614,8 @@ mod tests {
     #[test]
     fn the_list_is_what_the_page_says() {
         let count = |wanted: fn(Expected) -> bool| CORE.iter().filter(|(_, e)| wanted(*e)).count();
-        assert_eq!(count(|e| e == Expected::Status), 15);
-        assert_eq!(count(|e| !matches!(e, Expected::LeftOut(..))), 27);
+        assert_eq!(count(|e| e == Expected::Status), 17);
+        assert_eq!(count(|e| !matches!(e, Expected::LeftOut(..))), 29);
         let page = fs::read_to_string(repository().join("docs/conformance/README.md")).unwrap();
         for (name, expected) in CORE {
             if let Expected::LeftOut(heading, words) = expected {
@@ -676,7 +678,7 @@ mod tests {
         for name in must.map(|(name, _)| *name).chain(BESIDES) {
             outcome.tests.insert(name.to_owned(), (Verdict::Passed, 1.0));
         }
-        assert_eq!((outcome.status(), outcome.core()), ((15, 15), (27, 37)));
+        assert_eq!((outcome.status(), outcome.core()), ((17, 17), (29, 40)));
         assert_eq!(outcome.wrong(), Vec::<String>::new());
         // When one is missing and another one fails, then both are said
         outcome.tests.remove("HTTPRouteWeight");

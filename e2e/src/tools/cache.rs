@@ -183,6 +183,7 @@ impl Tools {
     pub fn go_module(&self, folder: &str, module: &str) -> Result<PathBuf> {
         let mut c = sh::command(find_go()?, ["mod", "download", "-json", module]);
         c.current_dir(self.sources.join(folder)).env("GOWORK", "off");
+        self.allow_toolchain(&mut c, folder);
         let text = sh::run(c)?;
         let answer: serde_json::Value = serde_json::from_str(&text)
             .map_err(|e| Error::other(format!("go mod download {module}: {e}")))?;
@@ -191,6 +192,14 @@ impl Tools {
             None => Err(Error::other(format!(
                 "go mod download {module}: no folder in the answer"
             ))),
+        }
+    }
+
+    /// Makes Go fetch the toolchain that a module folder names. Many installations of Go ignore that line.
+    fn allow_toolchain(&self, go: &mut Command, folder: &str) {
+        let module = fs::read_to_string(self.sources.join(folder).join("go.mod")).unwrap_or_default();
+        if let Some(name) = module.lines().find_map(|line| line.strip_prefix("toolchain ")) {
+            go.env("GOTOOLCHAIN", name).env_remove("GOROOT");
         }
     }
 
@@ -241,6 +250,7 @@ impl Tools {
             .env("GOWORK", "off")
             .env_remove("GOBIN");
             c.env("CGO_ENABLED", "0");
+            self.allow_toolchain(&mut c, part.source_folder());
             Ok(c)
         };
         match step {

@@ -369,9 +369,9 @@ pub fn of_part(tools: &Tools, part: Part) -> Result<PathBuf> {
             .program(&file, "/envoy-gateway")
             .ca_certificates(),
         Part::PolicyEnforcer => Image::new(POLICY_ENFORCER).program(&file, "/enforcer").user(""),
-        Part::GatewayApi | Part::Echo => Image::new(ECHO)
-            .also("registry.k8s.io/gateway-api/echo-basic:v1.6.0-dev.2")
-            .also("registry.k8s.io/gateway-api/echo-basic:v1.6.0-dev.3")
+        Part::Echo => Image::new(ECHO).program(&file, "/echo-basic").port(3000),
+        Part::GatewayApi => Image::new("registry.k8s.io/gateway-api/conformance/echo-basic:v0.1.0")
+            .also("registry.k8s.io/gateway-api/conformance/echo-basic:v0.2.0")
             .program(&tools.program(part, "echo-basic")?, "/echo-basic")
             .port(3000),
         Part::Envoy => Image::new(ENVOY).program(&file, "/envoy").ca_certificates(),

@@ -25,6 +25,7 @@ const OIDC: &str = "v3.53.0";
 /// The package of Prometheus, whose version its module folder pins.
 const PROMETHEUS: &str = "github.com/prometheus/prometheus/cmd/prometheus";
 const ECHO: &str = "sigs.k8s.io/gateway-api/conformance/echo-basic";
+const SUITE_ECHO: &str = "sigs.k8s.io/gateway-api-conformance-images/echo-basic";
 const POLICY_ENFORCER: &str = "v0.8.0";
 const ACTIONLINT: &str = "v1.7.12";
 /// Version of kind. A later one may drop cgroup v1.
@@ -65,7 +66,7 @@ pub enum Part {
     Actionlint,
     /// The conformance suite of Gateway API, unmodified, and the echo server that it sends requests to.
     GatewayApi,
-    /// That echo server alone, which builds much faster.
+    /// The echo server of the guides.
     Echo,
     /// kube-network-policies, which enforces NetworkPolicies.
     PolicyEnforcer,
@@ -220,7 +221,7 @@ impl Part {
     /// Returns the folder in e2e/tools that has this part's sources.
     pub(super) fn source_folder(self) -> &'static str {
         match self {
-            Part::ApiServer | Part::GatewayApi | Part::Echo => "kubernetes",
+            Part::ApiServer | Part::Echo => "kubernetes",
             _ => self.name(),
         }
     }
@@ -287,7 +288,7 @@ impl Part {
                     package: "sigs.k8s.io/gateway-api/conformance",
                     output: "conformance.test",
                 },
-                go(&[ECHO], String::new()),
+                go(&[SUITE_ECHO], String::new()),
             ],
             Part::Echo => vec![go(&[ECHO], String::new())],
             Part::PolicyEnforcer => vec![install("sigs.k8s.io/kube-network-policies/cmd", POLICY_ENFORCER)],

@@ -22,6 +22,10 @@ pub(in crate::model) fn list_supported(
     let features = [
         ("GRPCRoute", has(Extension::GrpcRoutes)),
         ("GRPCRouteNamedRouteRule", has(Extension::GrpcRoutes)),
+        (
+            "GRPCRouteRequestHeaderModifier",
+            has(Extension::GrpcRoutes) && adds_headers,
+        ),
         ("Gateway", true),
         ("GatewayAddressEmpty", has(Extension::StaticAddresses)),
         ("GatewayFrontendClientCertificateValidation", clients),

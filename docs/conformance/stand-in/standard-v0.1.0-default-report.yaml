@@ -1,7 +1,7 @@
 apiVersion: gateway.networking.k8s.io/v1
-date: "2026-11-30T07:14:44Z"
+date: "2027-01-02T11:22:22Z"
 gatewayAPIChannel: standard
-gatewayAPIVersion: v1.6.3
+gatewayAPIVersion: v1.7.0
 implementation:
   contact:
   - https://routewright.dev
@@ -24,11 +24,12 @@ profiles:
     - HTTPRoutePathMatchOrder
     - HTTPRouteRedirectHostAndStatus
     - HTTPRouteRequestHeaderModifier
+    - HTTPRouteRuleOrder
     - HTTPRouteServiceTypes
     statistics:
       Failed: 0
-      Passed: 26
-      Skipped: 10
+      Passed: 29
+      Skipped: 11
   extended:
     result: success
     statistics:
@@ -40,14 +41,19 @@ profiles:
     unsupportedFeatures:
     - BackendTLSPolicy
     - BackendTLSPolicySANValidation
+    - ClusterTrustBundle
     - GatewayAddressEmpty
+    - GatewayAddressRoutability
+    - GatewayAddressRoutabilityCluster
     - GatewayBackendClientCertificate
     - GatewayFrontendClientCertificateValidation
     - GatewayFrontendClientCertificateValidationInsecureFallback
     - GatewayHTTPListenerIsolation
     - GatewayHTTPSListenerDetectMisdirectedRequests
     - GatewayInfrastructure
+    - GatewayListenerFilters
     - GatewayPort8080
+    - GatewayRouteHostnameIntersectionPrecedence
     - GatewayStaticAddresses
     - HTTPRoute303RedirectStatusCode
     - HTTPRoute307RedirectStatusCode
@@ -56,6 +62,7 @@ profiles:
     - HTTPRouteBackendProtocolWebSocket
     - HTTPRouteBackendRequestHeaderModification
     - HTTPRouteBackendTimeout
+    - HTTPRouteBackendURLRewrite
     - HTTPRouteCORS
     - HTTPRouteDestinationPortMatching
     - HTTPRouteHostRewrite
@@ -70,10 +77,12 @@ profiles:
     - HTTPRouteRequestPercentageMirror
     - HTTPRouteRequestTimeout
     - HTTPRouteResponseHeaderModification
-    - HTTPRouteRetry
-    - HTTPRouteRetryBackendTimeout
+    - HTTPRouteRetryCodes
     - HTTPRouteRetryConnectionError
     - HTTPRouteSchemeRedirect
     - ListenerSet
   name: GATEWAY-HTTP
-  summary: Core tests partially succeeded with 10 test skips. Extended tests succeeded.
+  summary: Core tests partially succeeded with 11 test skips. Extended tests succeeded.
+succeededProvisionalTests:
+- GatewayPreserveForeignConditions
+- HTTPRoutePreserveForeignStatus

@@ -47,6 +47,13 @@ pub fn crd<K: CustomResourceExt>() -> Result<CustomResourceDefinition, GenerateE
     let fail = |error: serde_json::Error| GenerateError(format!("{}: {error}", K::crd_name()));
     let mut value = serde_json::to_value(K::crd()).map_err(fail)?;
     tidy_schema(&mut value);
+    // Otherwise the API server drops a bare `allow:`, and the filter admits every address.
+    if K::crd_name() == LimitFilter::crd_name()
+        && let Some(Value::Object(allow)) =
+            value.pointer_mut("/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/allow")
+    {
+        allow.insert("nullable".to_owned(), true.into());
+    }
     if let Some(status) = value.pointer_mut("/spec/versions/0/schema/openAPIV3Schema/properties/status") {
         add_observed_generation(status);
     }
@@ -262,10 +269,11 @@ mod tests {
     }
 
     #[test]
-    fn no_schema_is_nullable_and_no_default_is_null() {
+    fn only_an_allowlist_is_nullable_and_no_default_is_null() {
         for kind in KINDS {
             walk(&schema(kind), kind, &mut |path, value| {
-                assert!(!path.ends_with("/nullable"), "{path}");
+                let is_allowlist = path == "LimitFilter/properties/spec/properties/allow/nullable";
+                assert!(is_allowlist || !path.ends_with("/nullable"), "{path}");
                 assert!(!value.is_null(), "{path} is null");
                 // A format that the API server does not know costs a warning on every write of the CRD.
                 if let (true, Some(format)) = (path.ends_with("/format"), value.as_str()) {

@@ -9,7 +9,7 @@
 //!   else is kept as the user wrote it (`x-kubernetes-preserve-unknown-fields`), so that objects written for another
 //!   operator of the group survive.
 //! * **No nulls.** Every optional field is left out when unset, so a type can be sent by server-side apply as it is.
-//!   The schema knows no `nullable` either: see [`generate`].
+//!   The schema has `nullable` only for `allow` of a LimitFilter: see [`generate`].
 //! * **Types read, patches write.** A decoded object does not hold the open parts, so it must never be sent back whole
 //!   (PUT). Controllers apply the fields that they own.
 //!

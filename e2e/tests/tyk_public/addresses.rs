@@ -118,6 +118,38 @@ fn add_limit(gateway: PublicGateway, name: &str, spec: &Value) -> Result<()> {
     gateway.await_accepted("files", name)
 }
 
+/// A list without entries does not become no list, however the filter is written.
+pub(super) fn leave_the_list_blank(gateway: PublicGateway) -> Result<()> {
+    let filter = json!({
+        "apiVersion": "routewright.dev/v1alpha1", "kind": "LimitFilter", "metadata": {"name": "blank", "namespace": "files"},
+        "spec": {"allow": null, "deny": ["192.0.2.1"]},
+    });
+    let valid = filter.to_string().replace("null", r#"["192.0.2.0/24"]"#);
+    for (first, second) in [
+        (None, "create --validate=false"),
+        (None, "apply"),
+        (None, "apply --server-side"),
+        (Some("create"), "replace"),
+        (Some("apply"), "apply"),
+        (Some("apply --server-side"), "apply --server-side"),
+    ] {
+        let before = first.map(|verb| (verb, valid.clone(), "True"));
+        for (verb, object, status) in before.into_iter().chain([(second, filter.to_string(), "False")]) {
+            sh::run_with_input(
+                gateway
+                    .cluster
+                    .kubectl_command(verb.split(' ').chain(["-f", "-"]))?,
+                &object,
+            )?;
+            gateway.kubectl(&format!(
+                "-n files wait limitfilter/blank --for=condition=Accepted={status} --timeout=1m"
+            ))?;
+        }
+        gateway.kubectl("-n files delete limitfilter blank")?;
+    }
+    Ok(())
+}
+
 /// The lists and the rates hold over both Pods, and the backend sees only the true address.
 pub(super) async fn forge_headers(gateway: PublicGateway) -> Result<()> {
     blocking(move || {

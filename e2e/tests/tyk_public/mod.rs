@@ -49,11 +49,13 @@ async fn the_production_values_keep_a_public_gateway_serving() {
         neighbour.wait_until_served(Protocol::Http).await?;
         let stream = neighbour.start_stream(Protocol::Http, Duration::from_millis(25));
 
-        // When that backend rolls out, and another team's clients send large bodies and false addresses
+        // When its namespace loses the hostname's label, its backend rolls out, and another team meets large bodies and false addresses
+        gateway.kubectl("label namespace shop hostnames.routewright.dev/shop.example.test-")?;
         bare::follow(s.cluster, &[roll_out]).await?;
         gateway.await_single_backend().await?;
         uploads::meet_the_bound(gateway).await?;
         addresses::forge_headers(gateway).await?;
+        addresses::leave_the_list_blank(gateway)?;
 
         // Then the neighbour has lost no request, Tyk has not restarted, and the Gateway does not warn
         let (sent, failures) = stream.stop().await;

@@ -42,6 +42,7 @@ spec:
                   type: string
                 maxItems: 256
                 minItems: 1
+                nullable: true
                 type: array
               deny:
                 description: The addresses or CIDR ranges that get 403, even if `allow` has them.

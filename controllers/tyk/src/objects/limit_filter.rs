@@ -81,8 +81,8 @@ impl LimitFilter {
     }
 }
 
-/// Whether `allow` is written without entries. Tyk takes an empty list for no list. The API server drops a bare `allow:`, which
-/// then shows only in kubectl's copy of the manifest.
+/// Whether `allow` is written without entries. Tyk takes an empty list for no list. A patch with a bare `allow:` removes the field,
+/// which then shows only in kubectl's copy of the manifest.
 fn has_blank_list(object: &Value) -> bool {
     const ALLOW: &str = "/spec/allow";
     if let Some(list) = object.pointer(ALLOW) {

@@ -260,6 +260,15 @@
   annotations:
     summary: "The routes of {{ $labels.gateway_namespace }}/{{ $labels.gateway }} need {{ $value | humanizePercentage }} of Tyk's memory limit"
     description: "The routes of namespace {{ $labels.costliest_namespace }} need most. Raise the limit before a reload ends the Pods."
+- alert: RoutewrightRoutesUnprotected
+  expr: |
+    max(routewright_tyk_routes{reason=~"Bypassed|SourceHidden|AuthenticationRemoved"} and on (cluster, job, instance) $release) by (cluster, reason) > 0
+      or max(routewright_tyk_grpc_routes{reason=~"Bypassed|SourceHidden|AuthenticationRemoved"} and on (cluster, job, instance) $release) by (cluster, reason) > 0
+  for: 5m
+  labels: {severity: warning}
+  annotations:
+    summary: "Requests can avoid the authentication or the limits of a route ({{ $labels.reason }})"
+    description: The condition routewright.dev/Authentication or routewright.dev/LimitFilter of the route names the rule and the remedy.
 - alert: RoutewrightRouteErrors
   expr: |
     sum(rate(tyk_route_requests_total{code=~"5.."}[5m])) by (cluster, gateway_namespace, gateway, route_namespace, route)

@@ -14,7 +14,7 @@ const SCRAPERS: [&str; 2] = [
 
 /// An alert, a series that it reads, and the values of that series per minute: healthy, and broken.
 #[rustfmt::skip]
-const CASES: [(&str, &str, &str, &str); 35] = [
+const CASES: [(&str, &str, &str, &str); 36] = [
     ("NobodyLeads", "routewright_leader{", "1+0x120", "0+0x120"),
     ("Down", r#"routewright_build_info{installation="ns1/routewright","#, "1+0x120", "1+0x90 stale"),
     ("Panics", r#"controller_runtime_reconcile_panics_total{controller="a","#, "2+0x120", "0+1x120"),
@@ -49,6 +49,7 @@ const CASES: [(&str, &str, &str, &str); 35] = [
     ("CertificateLost", r#"routewright_tyk_certificate_faults{listener="a",state="lost","#, "1+0x60 stale", "1+0x120"),
     ("CertificateUnusable", r#"routewright_tyk_certificate_faults{listener="b",state="invalid","#, "1+0x60 stale", "1+0x120"),
     ("GatewayMemoryLow", r#"routewright_tyk_memory_estimate_ratio{gateway="a",costliest_namespace="shop","#, "0.7+0x120", "0.8+0x120"),
+    ("RoutesUnprotected", r#"routewright_tyk_routes{condition="routewright.dev/LimitFilter",status="False",reason="SourceHidden","#, "0+0x117 1+0x2", "1+0x120"),
     ("RouteErrors", r#"tyk_route_requests_total{route="a",code="503","#, "0+5x120", "0+6x120"),
 ];
 

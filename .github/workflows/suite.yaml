@@ -19,7 +19,8 @@ jobs:
         tyk: [v5.14.0]
         # Tyk's long-term line and its newest release. Neither has run yet, so they hold up no release: drop `untried` after a pass.
         include:
-          - {part: real-tyk, tyk: v5.13.5, untried: true}
+          # Managed data planes need 5.14.
+          - {part: real-tyk, tyk: v5.13.5, untried: true, tests: "tyk_extensions:: tyk::on:: tyk::off:: tyk::extended::"}
           - {part: real-tyk, tyk: v5.16.0, untried: true}
     continue-on-error: ${{ matrix.untried == true }}
     runs-on: ubuntu-24.04
@@ -28,6 +29,7 @@ jobs:
       E2E_ALLOWED_SKIPS: .github/allowed-skips.txt
       E2E_CLUSTER: kind
       PART: ${{ matrix.part }}
+      TESTS: ${{ matrix.tests }}
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
@@ -50,7 +52,9 @@ jobs:
           printf '%s\n' "TYK_GATEWAY_IMAGE=$image" "TYK_GATEWAY_BIN=$RUNNER_TEMP/tyk/tyk" \
             "TYK_GATEWAY_TEMPLATES=$RUNNER_TEMP/tyk/templates" >>"$GITHUB_ENV"
       # Some scenarios enter the network of kind's node, which needs root.
-      - run: sudo --preserve-env env "PATH=$PATH" cargo test-all "$PART"
+      - run: |
+          read -ra tests <<<"$TESTS"
+          sudo --preserve-env env "PATH=$PATH" cargo test-all "$PART" "${tests[@]}"
         # The limit is below the job's, so that the evidence is still uploaded.
         timeout-minutes: 300
       - if: matrix.part == 'guides'

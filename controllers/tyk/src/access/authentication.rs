@@ -11,6 +11,13 @@ use crate::{
     translate::{EXTENSION, attach::is_route_operation, limits::TICKET_SCHEME},
 };
 
+/// Whether a document relies on Tyk to check the scopes of a token.
+pub(crate) fn checks_scopes(document: &Value) -> bool {
+    let schemes = Schemes::of(document);
+    let mut enabled = schemes.list_enabled().into_iter();
+    schemes.is_enabled() && enabled.any(|scheme| is_enabled(read(scheme.settings, &["scopeCheck"])))
+}
+
 /// The credential that an API demands. An operation with `ignoreAuthentication` demands none, whatever its API does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Authentication {

@@ -16,7 +16,7 @@ use super::{
         verdict::Mode,
     },
     Bundle, KeyApi, Listed, Signed, StoredCertificate, TykClient, TykError,
-    TykErrorClass::{Failing, Unreachable},
+    TykErrorClass::{Failing, Refused, Unreachable},
     UNKNOWN_ID,
     call::Call,
     certificates::CertificateStore,
@@ -24,7 +24,7 @@ use super::{
     http::{Access, Dial, Http, MayWrite, Pools},
     policies::PolicyApi,
 };
-use crate::{metrics::TykMeter, openapi::is_hazardous};
+use crate::{access::authentication::checks_scopes, metrics::TykMeter, openapi::is_hazardous};
 
 const APIS: &str = "/tyk/apis/oas";
 const CERTIFICATES: &str = "/tyk/certs";
@@ -97,6 +97,18 @@ impl GatewayClient {
             .http
             .fetch_list(call, read_list, "Tyk OAS documents", self.http.deadline());
         listed.await.inspect(|all| self.hazards.lock().record_list(all))
+    }
+
+    /// Fails for a gateway that would take a document with `scopeCheck`, and admit every valid token. A build from source knows
+    /// no version, so the gateway's schema decides.
+    async fn require_scope_check(&self) -> Result<(), TykError> {
+        let call = Call::new("schema", Method::GET, "/tyk/schema");
+        let schema = self.http.call(&call, self.http.deadline()).await?;
+        if schema.is_success() && schema.contains(EXTENSION) && !schema.contains("scopeCheck") {
+            let detail = "this Tyk would ignore scopeCheck; upgrade it to 5.14 or newer, or remove the field from the definition";
+            return Err(self.http.error(Refused, &call, detail));
+        }
+        Ok(())
     }
 
     fn store<'a>(&'a self, id: &'a str) -> CertificateStore<'a> {
@@ -197,6 +209,9 @@ impl TykClient for GatewayClient {
     async fn write_document(&self, id: &str, document: &Value, exists: bool) -> Result<(), TykError> {
         if let Some(policy) = PolicyApi::of(&self.http, id) {
             return policy.write(document).await;
+        }
+        if checks_scopes(document) {
+            Box::pin(self.require_scope_check()).await?;
         }
         // The copy of an API that a route keeps is not prepared again.
         if is_hazardous(document) {
@@ -329,7 +344,7 @@ impl TykClient for GatewayClient {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::{TykErrorClass::Refused, call::HttpReply, certificates::explain_refusal};
+    use crate::client::{call::HttpReply, certificates::explain_refusal};
     use serde_json::json;
 
     fn answer(status: u16, body: impl Into<Vec<u8>>) -> HttpReply {

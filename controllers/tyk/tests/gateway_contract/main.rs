@@ -149,6 +149,19 @@ fn extended() -> Vec<(&'static str, Story)> {
     [stories![hosts::an_exact_host], raw::stories()].concat()
 }
 
+/// The stories with fields that Tyk 5.13 lacks.
+const FROM_5_14: [&str; 5] = [
+    "tyk::extended::raw_scopes_need_the_openapi_router",
+    "tyk::extended::raw_timeouts",
+    "tyk::extended::raw_get_changes_rules_under_a_plain_key",
+    "tyk::extended::raw_get_spells_durations_anew",
+    "tyk::extended::raw_refusals_of_the_new_fields",
+];
+
+fn needs_newer_tyk(story: &str) -> bool {
+    FROM_5_14.contains(&story) && tyk_gateway::is_5_13()
+}
+
 /// Stories of one gateway with one set of settings.
 struct Round {
     given: Result<Given, String>,
@@ -207,7 +220,9 @@ fn list_trials(round: Round, arguments: &Arguments) -> Vec<Trial> {
         mut stories,
     } = round;
     let names = Vec::from_iter(stories.iter().map(|(name, _)| name.clone()));
-    stories.retain(|(name, _)| !arguments.is_filtered_out(&Trial::test(name, || Ok(()))));
+    stories.retain(|(name, _)| {
+        !needs_newer_tyk(name) && !arguments.is_filtered_out(&Trial::test(name, || Ok(())))
+    });
     let outcomes = Arc::new(LazyLock::new(move || {
         given.map(|given| run(&given, switches, stories))
     }));
@@ -216,6 +231,7 @@ fn list_trials(round: Round, arguments: &Arguments) -> Vec<Trial> {
         let outcomes = Arc::clone(&outcomes);
         trials.push(Trial::ignorable_test(name.clone(), move || match &**outcomes {
             Err(why) => Ok(Completion::ignored_with(why)),
+            Ok(_) if needs_newer_tyk(&name) => Ok(Completion::ignored_with(tyk_gateway::NEEDS_5_14)),
             Ok(outcomes) if outcomes.contains(&(name, true)) => Ok(Completion::Completed),
             Ok(_) => Err("its panic is printed above".into()),
         }));

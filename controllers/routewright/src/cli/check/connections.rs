@@ -149,7 +149,10 @@ fn check_tyk_version(context: &Key, spec: &Value, version: &str) -> Option<Link>
         );
     }
     Some(match found >= OLDEST_TYK {
-        true if found == OLDEST_TYK => Link::ok(subject, format!("{version}; timeouts of routes need 5.14")),
+        true if found == OLDEST_TYK => Link::ok(
+            subject,
+            format!("{version}; timeouts, mirrors, scopes and client certificates need 5.14"),
+        ),
         true => Link::ok(subject, version),
         false => Link::warning(
             subject,
@@ -174,7 +177,7 @@ mod tests {
             link,
             Some(Link::ok(
                 "Version of the Tyk of tyk/tyk",
-                "v5.13.1; timeouts of routes need 5.14"
+                "v5.13.1; timeouts, mirrors, scopes and client certificates need 5.14"
             ))
         );
         let judge = |spec: &Value, version| {

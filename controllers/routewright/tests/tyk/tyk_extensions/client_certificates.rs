@@ -115,6 +115,9 @@ impl Parties {
 #[test]
 #[ignore = "needs a Tyk Gateway"]
 fn a_client_cannot_describe_its_own_certificate_on_a_port_that_demands_one() {
+    if super::skips_on_5_13() {
+        return;
+    }
     const NAME: &str = "x-forwarded-client-cert";
     on_a_real_gateway("all", |site| {
         let parties = Parties::set_up(site);
@@ -153,6 +156,9 @@ fn a_client_cannot_describe_its_own_certificate_on_a_port_that_demands_one() {
 #[test]
 #[ignore = "needs a Tyk Gateway"]
 fn only_clients_of_the_ca_pass_and_the_other_port_stays_open() {
+    if super::skips_on_5_13() {
+        return;
+    }
     on_a_real_gateway("all", |site| {
         let parties = Parties::set_up(site);
         let [strict, open] = parties.ports;
@@ -205,6 +211,9 @@ fn with_an_insecure_fallback_every_client_is_asked_and_passes() {
 #[test]
 #[ignore = "needs a Tyk Gateway"]
 fn no_subset_of_the_documents_opens_the_port() {
+    if super::skips_on_5_13() {
+        return;
+    }
     on_a_real_gateway("all", |site| {
         let parties = Parties::set_up(site);
         site.cluster.set([
@@ -251,6 +260,9 @@ fn no_subset_of_the_documents_opens_the_port() {
 #[test]
 #[ignore = "needs a Tyk Gateway"]
 fn the_port_stays_closed_while_routes_and_cas_change() {
+    if super::skips_on_5_13() {
+        return;
+    }
     on_a_real_gateway("all", |site| {
         let parties = Parties::set_up(site);
         let ask = |client: &TlsClient| client.ask(parties.ports[0], "shop.test", "shop.test/");

@@ -190,6 +190,9 @@ fn each_backend_gets_its_own_headers() {
 
 #[test]
 fn a_backend_that_never_answers_gives_504_after_the_shorter_timeout() {
+    if super::skips_on_5_13() {
+        return;
+    }
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     on_each_gateway("timeouts", |site| {
         site.cluster

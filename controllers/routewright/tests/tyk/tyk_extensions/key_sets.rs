@@ -93,7 +93,11 @@ fn a_filter_names_the_kind_of_fault_of_its_key_set_and_nothing_of_the_answer() {
                 (serve_untrusted(site), "False UntrustedCertificate"),
                 (
                     format!("http://{}/keys", silent.local_addr().unwrap()),
-                    "False TimedOut",
+                    if crate::tyk_gateway::is_5_13() {
+                        "Unknown NotChecked"
+                    } else {
+                        "False TimedOut"
+                    },
                 ),
             ]);
         }

@@ -78,6 +78,9 @@ fn each_host_of_a_crowded_https_port_has_one_literal_name() {
 #[test]
 #[ignore = "needs a Tyk Gateway"]
 fn literal_names_serve_every_spelling_and_go_when_their_port_demands_certificates() {
+    if super::skips_on_5_13() {
+        return;
+    }
     on_a_real_gateway("all", |site| {
         let [servers, clients] = ["servers", "clients"].map(Authority::new);
         let certificate = site.upload(servers.issue_server(&["*.shop.test"]).to_secret("infra/cert"));

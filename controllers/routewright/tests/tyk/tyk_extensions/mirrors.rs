@@ -67,6 +67,9 @@ fn mirrored(filters: &[String]) -> Value {
 #[test]
 #[ignore = "needs a Tyk Gateway"]
 fn each_mirror_gets_what_the_backend_gets() {
+    if super::skips_on_5_13() {
+        return;
+    }
     on_a_real_gateway("all", |site| {
         let shadows = ["red/m", "red/k"].map(|key| Shadow::start(site, key, Some(OK)));
         site.cluster
@@ -125,6 +128,9 @@ fn each_mirror_gets_what_the_backend_gets() {
 #[test]
 #[ignore = "needs a Tyk Gateway"]
 fn a_mirror_that_is_slow_dead_or_redirects_changes_no_answer() {
+    if super::skips_on_5_13() {
+        return;
+    }
     on_a_real_gateway("mirrors", |site| {
         let (slow, elsewhere) = (
             Shadow::start(site, "red/m", None),
@@ -160,6 +166,9 @@ fn a_mirror_that_is_slow_dead_or_redirects_changes_no_answer() {
 #[test]
 #[ignore = "needs a Tyk Gateway"]
 fn the_gateway_does_not_collect_the_answer_of_a_mirror() {
+    if super::skips_on_5_13() {
+        return;
+    }
     on_a_real_gateway("mirrors", |site| {
         let endless = Shadow::start(
             site,
@@ -179,6 +188,9 @@ fn the_gateway_does_not_collect_the_answer_of_a_mirror() {
 #[test]
 #[ignore = "needs a Tyk Gateway"]
 fn a_share_of_the_requests_is_copied() {
+    if super::skips_on_5_13() {
+        return;
+    }
     on_a_real_gateway("mirrors", |site| {
         let [some, none, all] = ["red/m", "red/k", "red/o"].map(|key| Shadow::start(site, key, Some(OK)));
         let filters = [
@@ -199,6 +211,9 @@ fn a_share_of_the_requests_is_copied() {
 
 #[test]
 fn only_a_sample_of_the_requests_passes_the_script() {
+    if super::skips_on_5_13() {
+        return;
+    }
     on_each_gateway("all", |site| {
         let [often, seldom] = ["red/m", "red/k"].map(|key| Shadow::start(site, key, Some(OK)));
         let filters = [mirror("m", "percent: 25"), mirror("k", "percent: 10")];
@@ -225,6 +240,9 @@ fn only_a_sample_of_the_requests_passes_the_script() {
 #[test]
 #[ignore = "needs a Tyk Gateway"]
 fn a_large_body_reaches_the_backend_and_no_mirror() {
+    if super::skips_on_5_13() {
+        return;
+    }
     on_a_real_gateway("mirrors", |site| {
         let shadow = Shadow::start(site, "red/m", Some(OK));
         site.cluster
@@ -241,6 +259,9 @@ fn a_large_body_reaches_the_backend_and_no_mirror() {
 #[test]
 #[ignore = "needs a Tyk Gateway"]
 fn a_request_that_the_definition_refuses_is_not_copied_and_the_leaf_keeps_its_id() {
+    if super::skips_on_5_13() {
+        return;
+    }
     on_a_real_gateway("all", |site| {
         let shadow = Shadow::start(site, "red/m", Some(OK));
         let document = yaml(
@@ -272,6 +293,9 @@ fn a_request_that_the_definition_refuses_is_not_copied_and_the_leaf_keeps_its_id
 #[test]
 #[ignore = "needs a Tyk Gateway"]
 fn the_page_on_mirrors_does_what_it_says() {
+    if super::skips_on_5_13() {
+        return;
+    }
     on_a_real_gateway("mirrors", |site| {
         furnish(site, false);
         let shadow = Shadow::start(site, "shop/web-next", Some(OK));

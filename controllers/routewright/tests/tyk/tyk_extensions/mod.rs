@@ -57,3 +57,12 @@ mod subjects;
 mod succession;
 
 use crate::wire;
+
+/// Reports a story as skipped if the given Tyk lacks timeouts, scopes and certificates inside of documents.
+fn skips_on_5_13() -> bool {
+    let is_old = crate::tyk_gateway::is_5_13();
+    if is_old {
+        crate::skip::report(crate::tyk_gateway::NEEDS_5_14);
+    }
+    is_old
+}

@@ -107,6 +107,9 @@ fn every_task_page_does_what_its_table_says() {
         } else {
             list_code(named)[0]
         };
+        if extensions == "timeouts" && super::skips_on_5_13() {
+            continue;
+        }
         on_each_gateway(extensions, |site| {
             let port = furnish(site, extensions.contains("data-planes"));
             site.cluster

@@ -99,6 +99,9 @@ fn assert_serves_during(client: &TlsClient, port: u16, change: impl FnOnce()) {
 
 #[test]
 fn a_listener_without_a_hostname_shakes_hands_once_it_is_programmed() {
+    if super::skips_on_5_13() {
+        return;
+    }
     for settings in [embedded(), stored()] {
         on_each_tyk(&settings, |site| {
             let client = renew(site);
@@ -113,6 +116,9 @@ fn a_listener_without_a_hostname_shakes_hands_once_it_is_programmed() {
 
 #[test]
 fn an_embedded_certificate_is_renewed_without_redis_and_its_key_stays_in_one_document() {
+    if super::skips_on_5_13() {
+        return;
+    }
     on_each_tyk(&embedded(), |site| {
         serve_https(site);
         assert_eq!(site.list_stored(), [Value::Null; 0]);
@@ -184,11 +190,17 @@ fn garble(site: &Operated) {
 
 #[test]
 fn the_last_good_certificate_serves_while_the_key_does_not_fit() {
+    if super::skips_on_5_13() {
+        return;
+    }
     keep_last_certificate(spoil);
 }
 
 #[test]
 fn the_last_good_certificate_serves_while_the_chain_cannot_be_read() {
+    if super::skips_on_5_13() {
+        return;
+    }
     keep_last_certificate(garble);
 }
 
@@ -221,6 +233,9 @@ fn keep_last_certificate(spoil: fn(&Operated)) {
 
 #[test]
 fn a_new_pod_gets_the_last_good_certificate_from_its_sibling() {
+    if super::skips_on_5_13() {
+        return;
+    }
     for mut settings in [embedded(), stored()] {
         settings["controlServiceRef"] = json!({"name": "control"});
         settings["readinessMarker"] = json!(true);
@@ -276,6 +291,9 @@ fn an_empty_store_is_filled_while_tyk_still_has_its_cache() {
 
 #[test]
 fn a_paused_route_does_not_keep_a_renewal_from_any_host() {
+    if super::skips_on_5_13() {
+        return;
+    }
     for settings in [embedded(), stored()] {
         on_each_tyk(&settings, |site| {
             let annotate = |name: &str, value: &str| json!({"metadata": {"annotations": {name: value}}});
@@ -423,6 +441,9 @@ fn build_open_port(port: u16, servers: &Authority) -> Vec<u8> {
 #[test]
 #[ignore = "needs a Tyk Gateway"]
 fn an_embedded_certificate_lets_only_known_clients_in() {
+    if super::skips_on_5_13() {
+        return;
+    }
     let settings = json!({"embedCertificates": true, "noDefaultCertificate": true});
     let mut site = Operated::begin(Some(&Given::to_start().unwrap()), &settings);
     site.stop_redis();

@@ -6,13 +6,18 @@ use routewright_tyk::{
     objects::{Key, Kind},
     translate::identity,
 };
+use routewright_tyk_double::Fault;
 use serde_json::{Value, json};
 
 use super::{
+    access::build_rules,
     attached::with_key,
+    operated::{Operated, Tyk, count_answers_during, on_each_tyk},
     pages_beyond_routes::sign_token,
+    protection::{build_config_map, build_definition},
     site::{Cluster, Site, on_each_gateway, route, spec, yaml},
 };
+use crate::tyk_gateway::{Given, is_5_13};
 
 /// Any valid token may read, and `DELETE /{id}` needs the scope `admin`.
 fn build_document(key: &KeyPair) -> Value {
@@ -97,6 +102,9 @@ fn build_canary(path: &str) -> Value {
 
 #[test]
 fn with_extensions_the_scopes_of_an_operation_hold_on_every_way() {
+    if super::skips_on_5_13() {
+        return;
+    }
     let key = generate_key();
     let mut host_rewrite = build_shop("{path: {value: /orders}}");
     host_rewrite["spec"]["rules"][0]["filters"] =
@@ -126,6 +134,9 @@ fn with_extensions_the_scopes_of_an_operation_hold_on_every_way() {
 
 #[test]
 fn behind_a_selector_a_path_that_would_hide_its_operation_is_refused() {
+    if super::skips_on_5_13() {
+        return;
+    }
     let key = generate_key();
     on_each_gateway("all", |site| {
         site.cluster.set(attach(&build_document(&key)));
@@ -149,6 +160,9 @@ fn behind_a_selector_a_path_that_would_hide_its_operation_is_refused() {
 
 #[test]
 fn the_header_of_a_preflight_opens_no_way_around_the_scopes() {
+    if super::skips_on_5_13() {
+        return;
+    }
     let key = generate_key();
     let mut shop = build_shop("{path: {value: /orders}}");
     shop["spec"]["rules"][0]["filters"] = yaml("[{type: CORS, cors: {allowOrigins: ['*']}}]");
@@ -169,6 +183,9 @@ fn the_header_of_a_preflight_opens_no_way_around_the_scopes() {
 
 #[test]
 fn parameters_that_would_take_a_selectors_segments_close_the_way_through_it() {
+    if super::skips_on_5_13() {
+        return;
+    }
     let key = generate_key();
     let mut document = build_document(&key);
     let parameter =
@@ -225,15 +242,104 @@ fn assert_enforced(extensions: &str, key: &KeyPair, document: &Value) {
 
 #[test]
 fn without_extensions_the_scopes_of_an_operation_hold() {
+    if super::skips_on_5_13() {
+        return;
+    }
     let key = generate_key();
     assert_enforced("", &key, &build_document(&key));
 }
 
 #[test]
 fn with_extensions_the_scopes_of_the_whole_document_hold() {
+    if super::skips_on_5_13() {
+        return;
+    }
     let key = generate_key();
     let mut document = build_document(&key);
     set_operation(&mut document, "{}");
     document["security"] = yaml("[{token: [], scopes: [admin]}]");
     assert_enforced("all", &key, &document);
+}
+
+fn attach_to_route(site: &Operated, name: &str, document: &Value) {
+    let key = format!("shop/{name}");
+    site.server.create(build_config_map(&key, document));
+    site.server.create(build_definition(&key, "HTTPRoute", name));
+}
+
+#[test]
+fn a_tyk_that_would_ignore_the_scopes_gets_no_such_document() {
+    on_each_tyk(&json!({}), |site| {
+        // Given an open neighbour, and an open route. The stand-in shows a schema without the field.
+        let mut is_old = is_5_13();
+        if let Tyk::StandIn(running) = &site.tyk {
+            running.inject(
+                Fault::on("GET", "/tyk/schema")
+                    .always()
+                    .status(200, "x-tyk-api-gateway"),
+            );
+            is_old = true;
+        }
+        site.add_rules("open", build_rules(&["/"]));
+        site.add_rules("older", build_rules(&["/older"]));
+        site.await_anonymous("/older/7", 200);
+        // When that route and a new one get scopes
+        let document = build_document(&generate_key());
+        for name in ["older", "newer"] {
+            attach_to_route(site, name, &document);
+        }
+        site.add_rules("newer", build_rules(&["/newer"]));
+        // Then Tyk demands a token, or both are closed and name the cause
+        for name in ["older", "newer"] {
+            site.await_anonymous(&format!("/{name}/7"), if is_old { 500 } else { 400 });
+            site.await_condition(
+                name,
+                "Accepted",
+                if is_old { "TranslationFailed" } else { "Accepted" },
+            );
+            let status = site.server.get("HTTPRoute", "shop", name).unwrap()["status"].to_string();
+            assert_eq!(
+                status.contains("ignore scopeCheck; upgrade it to 5.14"),
+                is_old,
+                "{status}"
+            );
+        }
+        site.await_anonymous("/other", 200);
+    });
+}
+
+#[test]
+#[ignore = "needs a Tyk Gateway"]
+fn three_hundred_routes_with_scopes_load_while_a_neighbour_is_served() {
+    if let Err(why) = Given::to_start() {
+        return crate::skip::report(&why);
+    }
+    on_each_tyk(&json!({}), |site| {
+        site.add_rules("open", build_rules(&["/open"]));
+        site.await_anonymous("/open", 200);
+        let (document, port) = (build_document(&generate_key()), site.http);
+        let wanted = if is_5_13() { 500 } else { 400 };
+        let answers = count_answers_during(
+            || {
+                crate::wire::send(
+                    ([127, 0, 0, 1], port).into(),
+                    "GET",
+                    "/open",
+                    &[("Host", "shop.test")],
+                    b"",
+                )
+                .status
+                .to_string()
+            },
+            || {
+                for name in (0..300).map(|n| format!("r{n}")) {
+                    attach_to_route(site, &name, &document);
+                    site.add_rules(&name, build_rules(&[&format!("/{name}")]));
+                }
+                (0..300).for_each(|n| site.await_anonymous(&format!("/r{n}/7"), wanted));
+            },
+        );
+        println!("{answers:?}");
+        assert_eq!(Vec::from_iter(answers.keys()), ["200"], "{answers:?}");
+    });
 }

@@ -254,6 +254,9 @@ fn a_redirect_is_not_accepted_while_tyk_lacks_the_shared_api() {
 #[test]
 #[ignore = "needs a Tyk Gateway"]
 fn no_edit_fails_a_mirrored_or_redirected_request() {
+    if super::skips_on_5_13() {
+        return;
+    }
     let Ok(given) = Given::to_start().inspect_err(|why| crate::skip::report(why)) else {
         return;
     };

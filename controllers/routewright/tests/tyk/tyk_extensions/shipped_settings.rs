@@ -49,6 +49,9 @@ fn ask_patiently(gateway: SocketAddr, path: &str) -> Option<(u16, String)> {
 #[test]
 #[ignore = "needs a Tyk Gateway"]
 fn an_answer_after_45_seconds_and_a_stream_of_150_seconds_arrive() {
+    if super::skips_on_5_13() {
+        return;
+    }
     on_a_real_gateway("all", |site| {
         let backend = TcpListener::bind("127.0.0.1:0").unwrap();
         site.apply(service("red/a", &backend.local_addr().unwrap().to_string()));

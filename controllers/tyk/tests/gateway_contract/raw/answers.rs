@@ -202,7 +202,11 @@ pub(super) fn raw_a_script_fails_without_its_engine(backends: &Backends) -> Case
     story(
         [scripted("script", true), scripted("script-off", false)],
         |gateway| {
-            assert_eq!(error(&get(gateway, "script.test", "/")), "500 Middleware error");
+            // Tyk writes the text in lower case from 5.15 on.
+            assert_eq!(
+                error(&get(gateway, "script.test", "/")).to_lowercase(),
+                "500 middleware error"
+            );
             assert_eq!(get(gateway, "script.test", "/mock").status, 202);
             assert_eq!(get(gateway, "script-off.test", "/").status, 200);
         },

@@ -159,3 +159,28 @@ async fn a_path_moves_to_another_host_in_a_dashboard_that_wants_unique_paths() {
     stage.clean(replacing(1, job("a", vec![moved]))).await;
     assert_eq!(take_changes(&stage), ["write 1", "delete 1", "write 2"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_dispatcher_outlasts_its_selector_by_one_reload_only_if_its_leaf_stays() {
+    for (ids, wanted) in [
+        (&[1, 2][..], "delete reload delete reload"),
+        (&[1, 2, 3], "delete delete delete reload"),
+    ] {
+        let stage = Stage::new(BOTH[0]).await;
+        stage.clean(job("a", chain(3))).await;
+        stage.tyk().forget_requests();
+        stage.clean(removal("a", ids)).await;
+        let requests = stage.tyk().requests();
+        let steps = requests.iter().filter_map(|asked| {
+            if asked.method == "DELETE" {
+                Some("delete")
+            } else {
+                format!("{asked:?}")
+                    .contains("/tyk/reload/group")
+                    .then_some("reload")
+            }
+        });
+        assert_eq!(Vec::from_iter(steps).join(" "), wanted);
+        assert_eq!(take_changes(&stage)[..2], ["delete 1", "delete 2"]);
+    }
+}

@@ -146,6 +146,17 @@ fn count_routes(site: &Operated) -> String {
     format!("{} routes", site.server.list("HTTPRoute", "shop").len())
 }
 
+/// Returns the distinct answers of several clients, so that a reload meets a request inside of Tyk.
+fn ask_together(port: u16, preview: usize) -> String {
+    std::thread::scope(|scope| {
+        let clients = [(); 8].map(|()| scope.spawn(|| [(); 10].map(|()| ask_preview(port, preview))));
+        let mut answers = clients.map(|client| client.join().unwrap()).concat();
+        answers.sort();
+        answers.dedup();
+        answers.join(" ")
+    })
+}
+
 #[test]
 fn a_preview_keeps_its_requests_when_all_writers_of_its_selector_go_at_once() {
     on_each_tyk(&json!({}), |site| {
@@ -172,7 +183,7 @@ fn a_preview_keeps_its_requests_when_all_writers_of_its_selector_go_at_once() {
             (copies.count() == 6).to_string()
         });
         let answers = count_answers_during(
-            || ask_preview(port, 8),
+            || ask_together(port, 8),
             || {
                 for n in 0..7 {
                     site.server.delete("HTTPRoute", "shop", &format!("r{n}"));

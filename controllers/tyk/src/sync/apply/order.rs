@@ -48,6 +48,26 @@ pub(super) fn split_hops(removals: Vec<Going>, writes: &[Write], mode: Mode) -> 
     })
 }
 
+/// Splits off the internal APIs between one that goes and one that stays, such as the dispatcher of a selector. They follow the
+/// reload: Tyk looks them up after a request has entered the old selector, and that request may be another route's.
+pub(super) fn split_passages(removals: Vec<Going>, mode: Mode) -> (Vec<Going>, Vec<Going>) {
+    let going: HashSet<Arc<str>> = removals
+        .iter()
+        .map(|(removal, _)| Arc::clone(&removal.id))
+        .collect();
+    let documents = removals.iter().filter_map(|(_, shown)| shown.as_ref());
+    let named: HashSet<Arc<str>> = documents
+        .flat_map(|shown| shown.place.targets.iter().cloned())
+        .collect();
+    removals.into_iter().partition(|(removal, shown)| {
+        mode == Mode::OpenSource
+            && named.contains(&removal.id)
+            && shown.as_ref().is_some_and(|shown| {
+                shown.is_internal && shown.place.targets.iter().any(|id| !going.contains(id))
+            })
+    })
+}
+
 /// Splits removals into those to send before the writes, and those to send afterwards. A removal comes afterwards only if a
 /// write may replace its document, and no write needs its place.
 pub(super) fn split_removals(

@@ -202,7 +202,11 @@ impl Batch<'_> {
     }
 
     async fn send_removals(&mut self, removals: Vec<order::Going>, accepted: &mut Accepted) {
-        for layer in order::layer_removals(self.spare_referrers(removals)) {
+        let (passages, removals) = order::split_passages(self.spare_referrers(removals), self.mode);
+        accepted
+            .postponed
+            .extend(passages.into_iter().map(|(removal, _)| removal));
+        for layer in order::layer_removals(removals) {
             let (deleted, going) = self.delete_documents(layer).await;
             accepted.deleted.extend(deleted);
             accepted.going.extend(going);

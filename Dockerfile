@@ -14,11 +14,13 @@ FROM gcr.io/distroless/cc-debian13:nonroot@sha256:83b9b50586253821cf63ffcec87d3d
 
 FROM ${BUILD_IMAGE} AS build
 ARG TARGETPLATFORM
+# `trial` compiles without optimisation, for the quick starts.
+ARG PROFILE=release
 WORKDIR /src
 COPY . .
 RUN --mount=type=cache,target=/usr/local/cargo/registry --mount=type=cache,target=/src/target,id=target-${TARGETPLATFORM} \
-    cargo build --locked --release -p routewright --bin routewright \
-    && install -D -m 0755 target/release/routewright /out/routewright
+    cargo build --locked --profile "$PROFILE" -p routewright --bin routewright \
+    && install -D -m 0755 "target/$PROFILE/routewright" /out/routewright
 
 FROM ${BASE_IMAGE}
 COPY --from=build /out/routewright /usr/local/bin/routewright

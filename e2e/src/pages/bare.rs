@@ -59,7 +59,7 @@ pub async fn load_operator(cluster: &'static Cluster, page: &str) -> Result<()> 
         .lines()
         .find_map(|line| line.trim().strip_prefix("kind load docker-image "));
     let name = loaded
-        .filter(|name| page.contains(&format!("docker build -t {name} .\n")))
+        .filter(|name| page.contains(&format!("docker build --build-arg PROFILE=trial -t {name} .\n")))
         .ok_or_else(|| Error::other("the page does not load the image that it builds"))?
         .to_owned();
     super::link_programs(cluster).await?;

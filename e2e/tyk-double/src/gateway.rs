@@ -13,6 +13,7 @@ use crate::{
     handle::Shared,
     keys,
     reply::{Body, Reply},
+    schema::KNOWN,
     state::File,
     trace,
 };
@@ -68,6 +69,8 @@ pub(crate) fn answer(shared: &Shared, request: &Request) -> Done {
                 Done::ReloadLater
             };
         }
+        // Tyk answers with a JSON Schema. This one has only the names.
+        ("GET", ["schema"]) => Reply::json(200, json!({"status": "Success", "schema": {EXTENSION: KNOWN}})),
         ("POST", ["debug"]) => trace::answer(&request.body),
         ("GET", ["apis", "oas"]) => list(shared),
         ("POST", ["apis", "oas"]) => post(shared, &request.body),

@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 
 /// Names by level. `!`: written out also when empty; `=`: an object that stays though everything in it is empty; `~`: not
 /// looked into; `{}` object, `[]` list of objects, `<>` objects by any name.
-const KNOWN: &str = "
+pub(crate) const KNOWN: &str = "
 info!{id dbId orgId name! expiration state!{active! internal} versioning{enabled! name default! location! key
   versions![name! id!] stripVersioningData urlVersioningPattern fallbackToDefault}}
 upstream!{url! serviceDiscovery~ uptimeTests~ mutualTLS~ certificatePinning~ rateLimit{enabled! rate! per!} authentication~

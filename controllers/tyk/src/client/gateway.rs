@@ -99,16 +99,23 @@ impl GatewayClient {
         listed.await.inspect(|all| self.hazards.lock().record_list(all))
     }
 
-    /// Fails for a gateway that would take a document with `scopeCheck`, and admit every valid token. A build from source knows
-    /// no version, so the gateway's schema decides.
+    /// Fails unless the gateway's schema has `scopeCheck`: an older gateway takes the document, and admits every valid token.
+    /// A build from source knows no version. No answer is remembered, because a rollback of Tyk keeps its address.
     async fn require_scope_check(&self) -> Result<(), TykError> {
         let call = Call::new("schema", Method::GET, "/tyk/schema");
         let schema = self.http.call(&call, self.http.deadline()).await?;
-        if schema.is_success() && schema.contains(EXTENSION) && !schema.contains("scopeCheck") {
-            let detail = "this Tyk would ignore scopeCheck; upgrade it to 5.14 or newer, or remove the field from the definition";
-            return Err(self.http.error(Refused, &call, detail));
+        // Only Tyk's own denial concerns the whole connection. That of a proxy must not stop the other routes.
+        if !schema.is_success() && schema.contains("administrative access") {
+            return Err(self.http.classify(&call, &schema));
         }
-        Ok(())
+        let detail = if !schema.is_success() || !schema.contains(EXTENSION) {
+            "no schema shows that this Tyk knows scopeCheck; let this path through the proxy in front of Tyk"
+        } else if !schema.contains("scopeCheck") {
+            "this Tyk would ignore scopeCheck; upgrade it to 5.14 or newer, or remove the field from the definition"
+        } else {
+            return Ok(());
+        };
+        Err(self.http.error(Refused, &call, detail))
     }
 
     fn store<'a>(&'a self, id: &'a str) -> CertificateStore<'a> {

@@ -309,6 +309,32 @@ fn a_tyk_that_would_ignore_the_scopes_gets_no_such_document() {
 }
 
 #[test]
+fn a_proxy_that_hides_the_schema_closes_only_the_routes_with_scopes() {
+    for code in [200, 401, 403, 404] {
+        let site = Operated::begin(None, &json!({}));
+        let Tyk::StandIn(running) = &site.tyk else {
+            unreachable!("no gateway was given")
+        };
+        running.inject(
+            Fault::on("GET", "/tyk/schema")
+                .always()
+                .status(code, "<h1>No entry</h1>"),
+        );
+        attach_to_route(&site, "orders", &build_document(&generate_key()));
+        site.add_rules("orders", build_rules(&["/orders"]));
+        site.await_condition("orders", "Accepted", "TranslationFailed");
+        site.add_rules("open", build_rules(&["/"]));
+        site.await_anonymous("/other", 200);
+        site.await_anonymous("/orders/7", 500);
+        let status = site.server.get("HTTPRoute", "shop", "orders").unwrap()["status"].to_string();
+        assert!(
+            status.contains("let this path through the proxy"),
+            "{code}: {status}"
+        );
+    }
+}
+
+#[test]
 #[ignore = "needs a Tyk Gateway"]
 fn three_hundred_routes_with_scopes_load_while_a_neighbour_is_served() {
     if let Err(why) = Given::to_start() {

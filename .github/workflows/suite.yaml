@@ -53,8 +53,10 @@ jobs:
             "TYK_GATEWAY_TEMPLATES=$RUNNER_TEMP/tyk/templates" >>"$GITHUB_ENV"
       # Some scenarios enter the network of kind's node, which needs root.
       - run: |
-          read -ra tests <<<"$TESTS"
-          sudo --preserve-env env "PATH=$PATH" cargo test-all "$PART" "${tests[@]}"
+          # The contract takes one name at a time.
+          for name in ${TESTS:---}; do
+            sudo --preserve-env env "PATH=$PATH" cargo test-all "$PART" "$name"
+          done
         # The limit is below the job's, so that the evidence is still uploaded.
         timeout-minutes: 300
       - if: matrix.part == 'guides'

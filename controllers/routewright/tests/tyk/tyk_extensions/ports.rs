@@ -33,6 +33,15 @@ fn stored() -> Value {
     json!({"noDefaultCertificate": true})
 }
 
+/// Returns the settings for each way in which the given Tyk can hold a certificate.
+fn list_storages() -> Vec<Value> {
+    if super::skips_on_5_13() {
+        vec![stored()]
+    } else {
+        vec![embedded(), stored()]
+    }
+}
+
 pub(super) fn put(site: &Operated, object: Value) {
     let [kind, namespace, name] = ["/kind", "/metadata/namespace", "/metadata/name"]
         .map(|at| object.pointer(at).unwrap().as_str().unwrap().to_owned());
@@ -99,10 +108,7 @@ fn assert_serves_during(client: &TlsClient, port: u16, change: impl FnOnce()) {
 
 #[test]
 fn a_listener_without_a_hostname_shakes_hands_once_it_is_programmed() {
-    if super::skips_on_5_13() {
-        return;
-    }
-    for settings in [embedded(), stored()] {
+    for settings in list_storages() {
         on_each_tyk(&settings, |site| {
             let client = renew(site);
             set_listeners(site, HTTPS);
@@ -190,22 +196,16 @@ fn garble(site: &Operated) {
 
 #[test]
 fn the_last_good_certificate_serves_while_the_key_does_not_fit() {
-    if super::skips_on_5_13() {
-        return;
-    }
     keep_last_certificate(spoil);
 }
 
 #[test]
 fn the_last_good_certificate_serves_while_the_chain_cannot_be_read() {
-    if super::skips_on_5_13() {
-        return;
-    }
     keep_last_certificate(garble);
 }
 
 fn keep_last_certificate(spoil: fn(&Operated)) {
-    for settings in [embedded(), stored(), json!({})] {
+    for settings in list_storages().into_iter().chain([json!({})]) {
         on_each_tyk(&settings, |site| {
             let old = serve_https(site);
             assert_serves_during(&old, site.https, || {
@@ -233,10 +233,7 @@ fn keep_last_certificate(spoil: fn(&Operated)) {
 
 #[test]
 fn a_new_pod_gets_the_last_good_certificate_from_its_sibling() {
-    if super::skips_on_5_13() {
-        return;
-    }
-    for mut settings in [embedded(), stored()] {
+    for mut settings in list_storages() {
         settings["controlServiceRef"] = json!({"name": "control"});
         settings["readinessMarker"] = json!(true);
         on_each_tyk(&settings, |site| {
@@ -291,10 +288,7 @@ fn an_empty_store_is_filled_while_tyk_still_has_its_cache() {
 
 #[test]
 fn a_paused_route_does_not_keep_a_renewal_from_any_host() {
-    if super::skips_on_5_13() {
-        return;
-    }
-    for settings in [embedded(), stored()] {
+    for settings in list_storages() {
         on_each_tyk(&settings, |site| {
             let annotate = |name: &str, value: &str| json!({"metadata": {"annotations": {name: value}}});
             site.server.edit(

@@ -254,9 +254,7 @@ fn a_redirect_is_not_accepted_while_tyk_lacks_the_shared_api() {
 #[test]
 #[ignore = "needs a Tyk Gateway"]
 fn no_edit_fails_a_mirrored_or_redirected_request() {
-    if super::skips_on_5_13() {
-        return;
-    }
+    let mirror = if super::skips_on_5_13() { "" } else { MIRROR };
     let Ok(given) = Given::to_start().inspect_err(|why| crate::skip::report(why)) else {
         return;
     };
@@ -265,7 +263,7 @@ fn no_edit_fails_a_mirrored_or_redirected_request() {
         site.server.create(object);
     }
     set_listeners(&site, HTTP);
-    for (name, filters) in [("moved", TO_HTTPS), ("mirrored", MIRROR)] {
+    for (name, filters) in [("moved", TO_HTTPS), ("mirrored", mirror)] {
         serve(&site, name, filters);
     }
     let port = site.http;
@@ -274,7 +272,7 @@ fn no_edit_fails_a_mirrored_or_redirected_request() {
         || {
             for round in 0..6 {
                 serve(&site, &format!("neighbour-{round}"), "");
-                serve(&site, "mirrored", ["", MIRROR][round % 2]);
+                serve(&site, "mirrored", ["", mirror][round % 2]);
             }
         },
     );

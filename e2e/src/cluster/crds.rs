@@ -22,10 +22,7 @@ impl Cluster {
     /// When the API server refuses.
     pub async fn product_crds(&self) -> Result<()> {
         self.once("product CRDs", async {
-            for file in yaml_files(&repository().join("crds/yaml"))? {
-                self.apply(&fs::read_to_string(&file).at("read", &file)?)?;
-            }
-            self.established()
+            self.apply_bundle(&repository().join("crds/yaml"))
         })
         .await
     }
@@ -41,7 +38,7 @@ impl Cluster {
         .await
     }
 
-    /// Installs the CRDs in a folder of Gateway API, and waits until they are served.
+    /// Installs the CRDs in a folder, and waits until they are served.
     pub(crate) fn apply_bundle(&self, folder: &Path) -> Result<()> {
         for file in yaml_files(folder)? {
             if file.file_name().is_some_and(|n| n != "kustomization.yaml") {

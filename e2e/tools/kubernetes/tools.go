@@ -7,6 +7,5 @@ package main
 
 import (
 	_ "k8s.io/kubernetes/cmd/kube-apiserver"
-	_ "sigs.k8s.io/gateway-api/conformance"
 	_ "sigs.k8s.io/gateway-api/conformance/echo-basic"
 )

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::process::Command;
 
-use super::lanes::Job;
+use super::lanes::{Job, Load};
 use super::parts::{
     Members, QUICK, REMAINDER, Row, SCENARIOS, SuitePart, find_parts, find_quick_row, has_scenarios,
     is_repeated_on_tyk,
@@ -181,7 +181,7 @@ impl Planner {
         Ok(Some(Job {
             name: format!("{:.25}", first.trim_end_matches(':')),
             command,
-            is_busy: row.is_busy,
+            load: row.load,
         }))
     }
 
@@ -198,7 +198,7 @@ impl Planner {
             self.select(program, &tests, words).map(|command| Job {
                 name,
                 command,
-                is_busy: false,
+                load: Load::Cluster,
             })
         });
         jobs.collect()
@@ -266,7 +266,7 @@ fn prepare_busy(name: &str, command: Command) -> Job {
     Job {
         name: name.to_owned(),
         command,
-        is_busy: true,
+        load: Load::Busy,
     }
 }
 

@@ -17,8 +17,29 @@ const MAX_CLUSTERS: usize = 6;
 pub(super) struct Job {
     pub(super) name: String,
     pub(super) command: Command,
-    /// Whether it needs the processors all the time. The other jobs mostly wait for a cluster.
-    pub(super) is_busy: bool,
+    pub(super) load: Load,
+}
+
+/// The share of the machine that a job takes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Load {
+    /// It needs the processors all the time.
+    Busy,
+    /// It mostly waits for a cluster.
+    Cluster,
+    /// It has several nodes or dozens of Pods, which miss their deadlines with one processor.
+    LargeCluster,
+}
+
+impl Load {
+    /// Returns how many of the clusters' lanes it takes.
+    fn count_lanes(self) -> usize {
+        match self {
+            Self::Busy => 0,
+            Self::Cluster => 1,
+            Self::LargeCluster => 2,
+        }
+    }
 }
 
 /// The result of the jobs of one part.
@@ -71,25 +92,26 @@ impl Lanes {
         }
     }
 
-    /// Returns the place of the next job that may start. Both lists say for each job whether it is busy.
-    fn pick(self, queue: &[bool], running: &[bool]) -> Option<usize> {
+    /// Returns the place of the next job that may start.
+    fn pick(self, queue: &[Load], running: &[Load]) -> Option<usize> {
         if running.len() >= self.all {
             return None;
         }
-        let busy = running.iter().filter(|is_busy| **is_busy).count();
-        let (first_busy, first_waiting) = (
-            queue.iter().position(|is_busy| *is_busy),
-            queue.iter().position(|is_busy| !is_busy),
-        );
-        let is_alone = busy == running.len() && first_waiting.is_none();
-        let limit = if is_alone {
+        let busy = running.iter().filter(|load| **load == Load::Busy).count();
+        let taken: usize = running.iter().map(|load| load.count_lanes()).sum();
+        let first_busy = queue.iter().position(|load| *load == Load::Busy);
+        let first_waiting = queue.iter().enumerate().find(|(_, load)| **load != Load::Busy);
+        let limit = if taken == 0 && first_waiting.is_none() {
             self.busy_alone
         } else {
             self.busy_beside
         };
-        let first_waiting = first_waiting.filter(|_| running.len() - busy < self.waiting);
+        let fitting =
+            first_waiting.filter(|(_, load)| taken == 0 || taken + load.count_lanes() <= self.waiting);
         // A busy job goes first, so that the processors have work while the clusters wait.
-        first_busy.filter(|_| busy < limit).or(first_waiting)
+        first_busy
+            .filter(|_| busy < limit)
+            .or(fitting.map(|(place, _)| place))
     }
 }
 
@@ -127,14 +149,11 @@ pub(super) fn run(parts: Vec<Vec<Job>>, lanes: Lanes, mut finish: impl FnMut(usi
     let mut running: Vec<Slot> = Vec::new();
     std::thread::scope(|scope| {
         while !queue.is_empty() || !running.is_empty() {
-            let queued: Vec<_> = queue.iter().map(|(_, job)| job.is_busy).collect();
-            let started: Vec<_> = running.iter().map(|slot| slot.is_busy).collect();
+            let queued: Vec<_> = queue.iter().map(|(_, job)| job.load).collect();
+            let started: Vec<_> = running.iter().map(|slot| slot.load).collect();
             if let Some(next) = lanes.pick(&queued, &started) {
                 let (part, job) = queue.remove(next);
-                let slot = Slot {
-                    part,
-                    is_busy: job.is_busy,
-                };
+                let slot = Slot { part, load: job.load };
                 running.push(slot);
                 let sender = sender.clone();
                 scope.spawn(move || sender.send((slot, run_job(job, is_prefixed))));
@@ -160,7 +179,7 @@ pub(super) fn run(parts: Vec<Vec<Job>>, lanes: Lanes, mut finish: impl FnMut(usi
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Slot {
     part: usize,
-    is_busy: bool,
+    load: Load,
 }
 
 /// Orders the jobs from long to short. Parts go from cheap to dear, and each begins with its longest job.
@@ -195,7 +214,7 @@ fn run_job(mut job: Job, is_prefixed: bool) -> Total {
     // With Go's default, Helm spends a quarter of its time in the garbage collector.
     set_default(&mut job.command, "GOGC", "400");
     schedule_as_batch();
-    if job.is_busy {
+    if job.load == Load::Busy {
         // The three threads would otherwise outweigh a whole node. On Linux, this reaches only this thread and its children.
         let _ = rustix::process::nice(5);
     }
@@ -230,7 +249,13 @@ mod tests {
 
     #[test]
     fn one_busy_job_runs_beside_two_clusters_and_two_run_alone() {
-        let read = |jobs: &str| jobs.chars().map(|job| job == 'b').collect::<Vec<_>>();
+        let read = |jobs: &str| {
+            Vec::from_iter(jobs.chars().map(|job| match job {
+                'b' => Load::Busy,
+                'w' => Load::Cluster,
+                _ => Load::LargeCluster,
+            }))
+        };
         for (queue, running, next) in [
             ("wwb", "", Some(2)),
             ("wwb", "ww", Some(2)),
@@ -242,10 +267,21 @@ mod tests {
             ("b", "b", Some(0)),
             ("b", "bb", None),
             ("", "w", None),
+            ("Lw", "b", Some(0)),
+            ("Lw", "w", None),
+            ("wL", "L", None),
+            ("wb", "L", Some(1)),
         ] {
             let picked = Lanes::fit(2, 8).pick(&read(queue), &read(running));
             assert_eq!(picked, next, "{queue} beside {running}");
         }
+    }
+
+    #[test]
+    fn a_large_cluster_starts_on_one_core_and_has_neighbours_on_four() {
+        let large = [Load::LargeCluster];
+        assert_eq!(Lanes::fit(1, 8).pick(&large, &[]), Some(0));
+        assert_eq!(Lanes::fit(4, 16).pick(&large, &large), Some(0));
     }
 
     #[test]
@@ -273,15 +309,19 @@ mod tests {
     #[test]
     fn each_part_ends_once_with_its_own_counts() {
         // These jobs print nothing, because the run of this test counts too.
-        let job = |program: &str, is_busy| Job {
+        let job = |program: &str, load| Job {
             name: program.to_owned(),
             command: sh::command(program, [""; 0]),
-            is_busy,
+            load,
         };
         let parts = vec![
-            vec![job("false", true), job("true", false), job("false", false)],
+            vec![
+                job("false", Load::Busy),
+                job("true", Load::Cluster),
+                job("false", Load::Cluster),
+            ],
             vec![],
-            vec![job("true", true), job("false", true)],
+            vec![job("true", Load::Busy), job("false", Load::Busy)],
         ];
         let mut failures = Vec::new();
         run(parts, Lanes::fit(2, 8), |part, total| {

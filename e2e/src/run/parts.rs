@@ -1,6 +1,7 @@
 //! The named parts of the full suite. `quick`, `unit` and `fake-api` divide the tests without `#[ignore]`, and the rows of
 //! the other parts select the rest. docs/src/testing.md says what each part needs.
 
+use super::lanes::Load;
 use crate::tools::prebuilt::VERSION_VARIABLE;
 use crate::tools::programs::Program;
 
@@ -101,8 +102,7 @@ pub(super) struct Row {
     /// Whether it also takes the ignored tests that no prefix selects.
     pub(super) has_all_ignored: bool,
     pub(super) variables: &'static [(&'static str, &'static str)],
-    /// Whether it needs the processors all the time. The other rows mostly wait.
-    pub(super) is_busy: bool,
+    pub(super) load: Load,
 }
 
 impl Row {
@@ -123,7 +123,14 @@ impl Row {
 
     const fn busy(self) -> Self {
         Self {
-            is_busy: true,
+            load: Load::Busy,
+            ..self
+        }
+    }
+
+    const fn large(self) -> Self {
+        Self {
+            load: Load::LargeCluster,
             ..self
         }
     }
@@ -135,7 +142,7 @@ const fn tests(program: &'static str, prefixes: &'static str) -> Row {
         prefixes,
         has_all_ignored: false,
         variables: &[],
-        is_busy: false,
+        load: Load::Cluster,
     }
 }
 
@@ -253,10 +260,10 @@ pub(super) static PARTS: [SuitePart; 20] = [
         scenarios("disturbed::conformity"),
     ]) },
     SuitePart { name: REAL_TYK, about: "documents and requests on the Tyk Gateway in TYK_GATEWAY_BIN", members: Members::Rows(&[
-        scenarios("incidents::").with(PREBUILT_GARAGE),
-        scenarios("tyk_week::"),
-        scenarios("tyk_rollback::"),
-        scenarios("tyk_many_sites::").with(PREBUILT_GARAGE).busy(),
+        scenarios("incidents::").with(PREBUILT_GARAGE).large(),
+        scenarios("tyk_week::").large(),
+        scenarios("tyk_rollback::").large(),
+        scenarios("tyk_many_sites::").with(PREBUILT_GARAGE).large(),
         scenarios("site_changes::a_rollback"),
         scenarios("tyk_documents::").with(IN_TURN),
         scenarios("tyk_protected::"),

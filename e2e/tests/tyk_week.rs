@@ -8,7 +8,7 @@ use routewright_e2e::backend::keeper::Options;
 use routewright_e2e::base::sh::{self, say};
 use routewright_e2e::base::wait;
 use routewright_e2e::install::tyk::Which;
-use routewright_e2e::install::tyk_managed::load_images;
+use routewright_e2e::install::tyk_managed::{IMAGES, load_images};
 use routewright_e2e::scenario::context::scenario_alone;
 use routewright_e2e::scenario::stage::Stage;
 use routewright_e2e::tools::released::Released;
@@ -69,7 +69,7 @@ async fn no_connection_to_a_healthy_pod_fails() {
         };
 
         // When each of these happens, then no request fails
-        play("the upgrade", &visitor, upgrade(&site)).await?;
+        play("the upgrade", &visitor, upgrade(&mut site)).await?;
         play("a renewal", &visitor, renew(&site, 1)).await?;
         play("an empty Redis", &visitor, site.replace_redis("httproute/secure")).await?;
         play("Redis down, with a renewal and a new Pod", &visitor, async {
@@ -190,10 +190,11 @@ fn list_pods(site: &Site, workload: &str) -> Result<Vec<Pod>> {
     Ok(list["items"].as_array().unwrap().iter().map(describe).collect())
 }
 
-/// Tyk's Pods are replaced, and Valkey's stays with the keys.
-async fn upgrade(site: &Site) -> Result<()> {
+/// Upgrades the operator and Tyk's image at once. Tyk's Pods are replaced, and Valkey's stays with the keys.
+async fn upgrade(site: &mut Site) -> Result<()> {
     let tyk = list_pods(site, "public-tyk")?;
     let redis = list_pods(site, "public-tyk-redis")?;
+    site.values["tyk"]["managed"]["settings"]["image"] = json!(IMAGES[1]);
     site.release.install(site.values.clone()).await?;
     wait::eventually("only new Pods of Tyk", SOON, || async {
         let pods = list_pods(site, "public-tyk").map_err(|e| e.to_string())?;

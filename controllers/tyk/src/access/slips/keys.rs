@@ -34,9 +34,13 @@ struct Spot {
 }
 
 impl Spot {
-    fn enter(&self, key: &str) -> Self {
+    fn to_prefix(&self) -> String {
         let dot = if self.path.is_empty() { "" } else { "." };
-        let path = format!("{}{dot}{}", self.path, Quoted(key));
+        format!("{}{dot}", self.path)
+    }
+
+    fn enter(&self, key: &str) -> Self {
+        let path = format!("{}{}", self.to_prefix(), Quoted(key));
         Self { path, ..*self }
     }
 }
@@ -50,12 +54,19 @@ struct Stray<'a> {
     meant: Option<&'static KnownField>,
 }
 
+/// A value that Tyk reads.
+struct Setting<'a> {
+    value: &'a Value,
+    /// The beginning of every path in the object that has it.
+    prefix: String,
+}
+
 struct Walk<'a, 'b> {
     schemes: &'b Schemes<'a>,
     found: &'b mut Inspection,
     strays: Vec<Stray<'a>>,
     /// The values that Tyk reads in the authentication, by key. A stray copy of one loses nothing.
-    present: BTreeMap<&'static str, Vec<&'a Value>>,
+    present: BTreeMap<&'static str, Vec<Setting<'a>>>,
     /// The folded keys that an object of Tyk's authentication could have, and lacks.
     vacant: BTreeSet<String>,
 }
@@ -103,7 +114,7 @@ impl<'a> Walk<'a, '_> {
     fn visit(&mut self, value: &'a Value, type_: FieldType, spot: &Spot) {
         if let Some(wanted) = type_.find_mismatch(value) {
             let is_slip = match spot.zone {
-                Zone::Plain => self.find_lost_below(value).is_some(),
+                Zone::Plain => self.find_lost_below(value, spot).is_some(),
                 zone => zone == Zone::Guarded,
             };
             let message = format!("Tyk does not read a value of this kind; write {wanted}");
@@ -172,7 +183,11 @@ impl<'a> Walk<'a, '_> {
                     .record(below.zone == Zone::Guarded, &below.path, &message);
             }
             if below.zone == Zone::Guarded {
-                self.present.entry(field.key).or_default().push(value);
+                let prefix = spot.to_prefix();
+                self.present
+                    .entry(field.key)
+                    .or_default()
+                    .push(Setting { value, prefix });
                 if field.needs_value && value.as_array().is_some_and(Vec::is_empty) {
                     let message = "is empty, so Tyk admits every value; list the values, or remove the key";
                     self.found.record(false, &below.path, message);
@@ -207,32 +222,45 @@ impl<'a> Walk<'a, '_> {
         }
     }
 
-    fn is_present(&self, key: &str, value: &Value) -> bool {
-        self.present
-            .get(key)
-            .is_some_and(|values| values.contains(&value))
+    /// Whether each operation, scheme or claim needs this check for itself.
+    fn is_local(&self, key: &str) -> bool {
+        const LOCAL: [&str; 4] = [
+            "scopeCheck",
+            "allowedValues",
+            "signatureValidation",
+            "enableClientCertificate",
+        ];
+        // Tyk reads the `security` of an operation only for its scopes.
+        LOCAL.contains(&key) || (key == "security" && self.present.contains_key("scopeCheck"))
+    }
+
+    /// Whether Tyk reads this value at a place where it also holds for `spot`.
+    fn is_present(&self, key: &str, value: &Value, spot: &Spot) -> bool {
+        let mut settings = self.present.get(key).into_iter().flatten();
+        settings.any(|one| (!self.is_local(key) || spot.path.starts_with(&one.prefix)) && one.value == value)
     }
 
     /// Whether Tyk compares tokens with a text or a list, so that a stray copy of it is only a note.
     fn is_checked_elsewhere(&self, value: &Value) -> bool {
         let checks = ["allowedIssuers", "allowedAudiences", "allowedSubjects"].into_iter();
         let values = checks.filter_map(|key| self.present.get(key)).flatten();
-        let mut lists = values.filter_map(|one| one.as_array());
+        let mut lists = values.filter_map(|one| one.value.as_array());
         lists.any(|list| Some(list) == value.as_array() || list.as_slice() == std::slice::from_ref(value))
     }
 
     /// Returns the field of the authentication that a key resembles, unless Tyk reads the same value at the right place.
-    fn find_lost(&self, key: &str, value: &Value) -> Option<&'static KnownField> {
-        find_protective(key, value).filter(|field| !is_idle(value) && !self.is_present(field.key, value))
+    fn find_lost(&self, key: &str, value: &Value, spot: &Spot) -> Option<&'static KnownField> {
+        find_protective(key, value)
+            .filter(|field| !is_idle(value) && !self.is_present(field.key, value, spot))
     }
 
     /// Searches a value that Tyk drops for a field of the authentication.
-    fn find_lost_below(&self, value: &Value) -> Option<&'static KnownField> {
+    fn find_lost_below(&self, value: &Value, spot: &Spot) -> Option<&'static KnownField> {
         let mut open = vec![value];
         while let Some(value) = open.pop() {
             open.extend(value.as_array().into_iter().flatten());
             for (key, below) in list_entries(value).filter(|(_, below)| !is_idle(below)) {
-                match self.find_lost(key, below) {
+                match self.find_lost(key, below, spot) {
                     Some(field) => return Some(field),
                     None => open.push(below),
                 }
@@ -270,20 +298,21 @@ impl<'a> Walk<'a, '_> {
         let counts = spot.zone != Zone::Disabled && !is_idle(value);
         let is_guarded = spot.zone == Zone::Guarded;
         let (is_slip, message) = if let Some(field) = meant {
-            let is_lost = (is_guarded || field.is_protective) && !self.is_present(field.key, value);
+            let is_lost = (is_guarded || field.is_protective) && !self.is_present(field.key, value, spot);
             (
                 is_lost
-                    || self.find_lost(key, value).is_some()
-                    || self.find_lost_below(value).is_some()
+                    || self.find_lost(key, value, spot).is_some()
+                    || self.find_lost_below(value, spot).is_some()
                     || self.find_missing_check(stray).is_some(),
                 format!("Tyk does not know this key; write {}, or remove it", field.key),
             )
-        } else if self.find_lost(key, value).is_some() || (is_guarded && self.vacant.contains(&fold_key(key)))
+        } else if self.find_lost(key, value, spot).is_some()
+            || (is_guarded && self.vacant.contains(&fold_key(key)))
         {
             let message =
                 "Tyk does not read this key of the authentication here; move it to its place, or remove it";
             (true, message.to_owned())
-        } else if let Some(field) = self.find_lost_below(value) {
+        } else if let Some(field) = self.find_lost_below(value, spot) {
             let message = format!(
                 "Tyk does not know this key, and so does not read the {} below it; correct the key",
                 field.key

@@ -54,6 +54,33 @@ pub(super) fn inspect_meaning(document: &Value, schemes: &Schemes<'_>, found: &m
         inspect_places(hmac, &format!("{AUTHENTICATION}.hmac"), found);
     }
     inspect_identity(schemes, falls_back, found);
+    inspect_scopes(document, schemes, found);
+}
+
+/// Tyk checks the scopes of an operation only if both it and the scheme enable `scopeCheck`. With neither, they may describe
+/// the backend's own check.
+fn inspect_scopes(document: &Value, schemes: &Schemes<'_>, found: &mut Inspection) {
+    const MESSAGE: &str = "has no scopeCheck, so Tyk does not check the scopes of an operation; add scopeCheck: {enabled: true}";
+    let settings = read(document, &[EXTENSION, "middleware", "operations"]);
+    let operations = list_entries(read(document, &["paths"])).flat_map(|(_, item)| list_entries(item));
+    let mut lacking = BTreeSet::new();
+    for (_, operation) in operations {
+        let id = read_text(operation, "operationId");
+        let own = read(settings.get(id).unwrap_or(&Value::Null), &["scopeCheck"]);
+        let demands = read_list(operation, "security").iter().flat_map(list_entries);
+        for (name, _) in demands.filter(|(_, scopes)| scopes.get(0).is_some()) {
+            let scheme = schemes.find(name);
+            let shared = read(scheme.settings, &["scopeCheck"]);
+            if is_enabled(shared) && own.is_null() {
+                lacking.insert(format!("{EXTENSION}.middleware.operations.{}", Quoted(id)));
+            } else if is_enabled(own) && shared.is_null() {
+                lacking.insert(locate_settings(&scheme));
+            }
+        }
+    }
+    for path in lacking {
+        found.record(false, &path, MESSAGE);
+    }
 }
 
 fn locate_settings(scheme: &Scheme<'_>) -> String {

@@ -129,6 +129,64 @@ fn a_misspelt_or_misplaced_key_of_the_authentication_is_a_slip() {
     }
 }
 
+const SCOPES: &str = "
+components: {securitySchemes: {token: {type: http, scheme: bearer, bearerFormat: JWT}, scopes: {type: oauth2}}}
+security: [{token: []}]
+paths:
+  /a:
+    put: {operationId: edit, security: [{scopes: [admin]}]}
+    delete: {operationId: editAll, security: [{scopes: [admin]}]}
+x-tyk-api-gateway:
+  middleware: {operations: {editAll: {scopeCheck: {enabled: true}}, edit: {scopeCheck: {enabled: true}}}}
+  server:
+    authentication:
+      enabled: true
+      securitySchemes:
+        scopes: {enabled: true, scopeCheck: {enabled: true}}
+        token: {enabled: true, header: {enabled: true, name: Authorization}, signingMethod: hmac, source: c2VjcmV0}";
+
+#[test]
+fn the_check_of_a_sibling_or_of_the_scheme_excuses_no_slip_of_an_operation() {
+    let check = "scopeCheck: {enabled: true}";
+    for (old, new, part) in [
+        ("scopeCheck", "scopeChek", "editAll.scopeChek: "),
+        ("scopeCheck", "scope_check", "editAll.scope_check: "),
+        (
+            check,
+            "allow: {scopeCheck: {enabled: true}}",
+            "allow.scopeCheck: ",
+        ),
+        ("operations", "operation", "middleware.operation: "),
+        ("middleware", "midleware", "midleware: "),
+        ("edit, security", "edit, securty", "put.securty: "),
+        ("true, scopeCheck", "true, scopeChek", "scopes.scopeChek: "),
+    ] {
+        assert_slip(SCOPES, &[(old, new)], part);
+    }
+    let twice = format!("{check}, scopeChek: {{enabled: true}}");
+    assert_accepted(SCOPES, &[(check, &twice)], Some("editAll.scopeChek: "));
+}
+
+#[test]
+fn scopes_with_only_one_of_their_two_switches_get_a_warning() {
+    let (own, shared) = (
+        "scopeCheck: {enabled: true}",
+        "scopes: {enabled: true, scopeCheck: {enabled: true}}",
+    );
+    assert_accepted(SCOPES, &[], None);
+    assert_accepted(SCOPES, &[(own, "scopeCheck: {enabled: false}")], None);
+    assert_accepted(
+        SCOPES,
+        &[(own, "")],
+        Some("operations.editAll: has no scopeCheck"),
+    );
+    assert_accepted(
+        SCOPES,
+        &[(shared, "")],
+        Some("securitySchemes.scopes: has no scopeCheck"),
+    );
+}
+
 #[test]
 fn a_check_under_the_name_of_a_claim_or_of_another_product_is_a_slip() {
     let keys = "aud AUD audiences validAudiences requiredAudience expected_aud iss issuer trusted-issuers expectedIss \

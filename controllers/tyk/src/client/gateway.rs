@@ -15,7 +15,7 @@ use super::{
         translate::{EXTENSION, ID, Owner},
         verdict::Mode,
     },
-    Bundle, KeyApi, Listed, Signed, StoredCertificate, TykClient, TykError,
+    Bundle, IGNORES_SCOPES, KeyApi, Listed, Signed, StoredCertificate, TykClient, TykError,
     TykErrorClass::{Failing, Refused, Unreachable},
     UNKNOWN_ID,
     call::Call,
@@ -111,7 +111,7 @@ impl GatewayClient {
         let detail = if !schema.is_success() || !schema.contains(EXTENSION) {
             "no schema shows that this Tyk knows scopeCheck; let this path through the proxy in front of Tyk"
         } else if !schema.contains("scopeCheck") {
-            "this Tyk would ignore scopeCheck; upgrade it to 5.14 or newer, or remove the field from the definition"
+            IGNORES_SCOPES
         } else {
             return Ok(());
         };

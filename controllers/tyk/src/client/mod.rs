@@ -112,6 +112,9 @@ pub struct TykError {
     pub message: String,
 }
 
+const IGNORES_SCOPES: &str =
+    "this Tyk would ignore scopeCheck; upgrade it to 5.14 or newer, or remove the field from the definition";
+
 impl TykError {
     /// An error of `class`.
     pub fn new(class: TykErrorClass, message: impl Into<String>) -> Self {
@@ -119,6 +122,11 @@ impl TykError {
             class,
             message: message.into(),
         }
+    }
+
+    /// Whether this Tyk cannot make a check of the refused document, and so does not make it for an earlier one either.
+    pub(crate) fn lacks_check(&self) -> bool {
+        self.message.contains(IGNORES_SCOPES)
     }
 
     /// Whether the same call may succeed later though nothing of it changed.

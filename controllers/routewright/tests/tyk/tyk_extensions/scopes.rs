@@ -6,7 +6,7 @@ use routewright_tyk::{
     objects::{Key, Kind},
     translate::identity,
 };
-use routewright_tyk_double::Fault;
+use routewright_tyk_double::{Fault, Handle};
 use serde_json::{Value, json};
 
 use super::{
@@ -306,6 +306,45 @@ fn a_tyk_that_would_ignore_the_scopes_gets_no_such_document() {
         }
         site.await_anonymous("/other", 200);
     });
+}
+
+#[test]
+fn a_rollback_of_tyk_closes_the_apis_with_scopes_until_it_is_undone() {
+    // Given a route with scopes, and an open neighbour
+    let mut site = Operated::begin(None, &json!({}));
+    let Tyk::StandIn(running) = &site.tyk else {
+        unreachable!("no gateway was given")
+    };
+    let tyk = Handle::clone(running);
+    attach_to_route(&site, "orders", &build_document(&generate_key()));
+    site.add_rules("orders", build_rules(&["/orders"]));
+    site.add_rules("open", build_rules(&["/"]));
+    site.await_anonymous("/orders/7", 400);
+    // When Tyk loads its files as 5.13 does, then only that route closes
+    site.stop();
+    tyk.inject(
+        Fault::on("GET", "/tyk/schema")
+            .always()
+            .status(200, "x-tyk-api-gateway"),
+    );
+    for id in tyk.loaded().keys() {
+        tyk.edit(id, |document| {
+            if let Some(scheme) =
+                document.pointer_mut("/x-tyk-api-gateway/server/authentication/securitySchemes/scopes")
+            {
+                *scheme = json!({"enabled": true});
+            }
+        });
+    }
+    tyk.load();
+    site.start();
+    site.await_anonymous("/orders/7", 500);
+    site.await_anonymous("/other", 200);
+    // When Tyk is upgraded, then the route serves again
+    site.stop();
+    tyk.clear_faults();
+    site.start();
+    site.await_anonymous("/orders/7", 400);
 }
 
 #[test]

@@ -46,13 +46,12 @@ pub(super) fn list_refused(verdict: &RouteVerdict, task: &TykTask, done: &Done) 
         .apis
         .iter()
         .filter(|plan| plan.connection.tyk() == task.connection.tyk());
-    let refused = plans.filter(|plan| {
-        done.troubled
-            .get(&identity(plan))
-            .is_some_and(Trouble::is_refusal)
-    });
-    refused
-        .filter_map(|plan| Standby::of_refused(plan, has_login))
+    plans
+        .filter_map(|plan| match done.troubled.get(&identity(plan))? {
+            Trouble::Failed(error) if error.lacks_check() => Some(Standby::of(plan, Spared::Nothing)),
+            trouble if trouble.is_refusal() => Standby::of_refused(plan, has_login),
+            _ => None,
+        })
         .collect()
 }
 

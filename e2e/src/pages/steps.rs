@@ -55,7 +55,7 @@ impl FinishedStep {
 /// Whether the next line belongs to this command: after `\` or `|`, and inside a here-document.
 fn is_unfinished(command: &str) -> bool {
     let has_document = command.contains("<<END") || command.contains("<<'END'");
-    command.ends_with(['\\', '|']) || has_document && !command.ends_with("\nEND")
+    command.ends_with(['\\', '|']) || command.ends_with("&&") || has_document && !command.ends_with("\nEND")
 }
 
 /// Splits a page into steps.

@@ -91,6 +91,7 @@ impl Sites {
         let mut settings = load_images(cluster, Which::Real { program, templates }).await?;
         settings["resources"] =
             json!({"requests": {"cpu": "100m", "memory": LIMIT}, "limits": {"memory": LIMIT}});
+        settings["maxRequestBytes"] = json!(1 << 20);
         let on = json!({"enabled": true});
         let tyk = json!({"managed": {"enabled": true, "settings": settings}, "policies": on});
         let site = Site {

@@ -54,6 +54,8 @@ pub(super) struct KnownField {
     pub(super) is_protective: bool,
     /// Null switches a check off.
     pub(super) needs_value: bool,
+    /// The check holds only for the object that has it.
+    pub(super) is_local: bool,
     /// The key, as [`simplify`] returns it.
     simple: String,
 }
@@ -69,12 +71,13 @@ static OBJECTS: LazyLock<BTreeMap<&'static str, Vec<KnownField>>> = LazyLock::ne
             object = word.trim_end_matches(':');
             continue;
         };
-        let key = marked.trim_end_matches(['*', '!']);
+        let key = marked.trim_end_matches(['*', '!', '^']);
         objects.entry(object).or_default().push(KnownField {
             key,
             type_: FieldType(type_),
             is_protective: key != marked,
-            needs_value: marked.ends_with('!'),
+            needs_value: marked.contains('!'),
+            is_local: marked.ends_with('^'),
             simple: simplify(key),
         });
     }

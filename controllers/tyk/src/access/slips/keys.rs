@@ -34,13 +34,13 @@ struct Spot {
 }
 
 impl Spot {
-    fn to_prefix(&self) -> String {
+    fn join(&self, rest: impl std::fmt::Display) -> String {
         let dot = if self.path.is_empty() { "" } else { "." };
-        format!("{}{dot}", self.path)
+        format!("{}{dot}{rest}", self.path)
     }
 
     fn enter(&self, key: &str) -> Self {
-        let path = format!("{}{}", self.to_prefix(), Quoted(key));
+        let path = self.join(Quoted(key));
         Self { path, ..*self }
     }
 }
@@ -59,6 +59,7 @@ struct Setting<'a> {
     value: &'a Value,
     /// The beginning of every path in the object that has it.
     prefix: String,
+    is_local: bool,
 }
 
 struct Walk<'a, 'b> {
@@ -183,11 +184,12 @@ impl<'a> Walk<'a, '_> {
                     .record(below.zone == Zone::Guarded, &below.path, &message);
             }
             if below.zone == Zone::Guarded {
-                let prefix = spot.to_prefix();
-                self.present
-                    .entry(field.key)
-                    .or_default()
-                    .push(Setting { value, prefix });
+                let prefix = spot.join("");
+                self.present.entry(field.key).or_default().push(Setting {
+                    value,
+                    prefix,
+                    is_local: field.is_local,
+                });
                 if field.needs_value && value.as_array().is_some_and(Vec::is_empty) {
                     let message = "is empty, so Tyk admits every value; list the values, or remove the key";
                     self.found.record(false, &below.path, message);
@@ -222,22 +224,14 @@ impl<'a> Walk<'a, '_> {
         }
     }
 
-    /// Whether each operation, scheme or claim needs this check for itself.
-    fn is_local(&self, key: &str) -> bool {
-        const LOCAL: [&str; 4] = [
-            "scopeCheck",
-            "allowedValues",
-            "signatureValidation",
-            "enableClientCertificate",
-        ];
-        // Tyk reads the `security` of an operation only for its scopes.
-        LOCAL.contains(&key) || (key == "security" && self.present.contains_key("scopeCheck"))
-    }
-
     /// Whether Tyk reads this value at a place where it also holds for `spot`.
     fn is_present(&self, key: &str, value: &Value, spot: &Spot) -> bool {
+        // Tyk reads the `security` of an operation only for its scopes.
+        let is_for_scopes = key == "security" && self.present.contains_key("scopeCheck");
         let mut settings = self.present.get(key).into_iter().flatten();
-        settings.any(|one| (!self.is_local(key) || spot.path.starts_with(&one.prefix)) && one.value == value)
+        settings.any(|one| {
+            (!(one.is_local || is_for_scopes) || spot.path.starts_with(&one.prefix)) && one.value == value
+        })
     }
 
     /// Whether Tyk compares tokens with a text or a list, so that a stray copy of it is only a note.

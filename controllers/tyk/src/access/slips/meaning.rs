@@ -62,9 +62,8 @@ pub(super) fn inspect_meaning(document: &Value, schemes: &Schemes<'_>, found: &m
 fn inspect_scopes(document: &Value, schemes: &Schemes<'_>, found: &mut Inspection) {
     const MESSAGE: &str = "has no scopeCheck, so Tyk does not check the scopes of an operation; add scopeCheck: {enabled: true}";
     let settings = read(document, &[EXTENSION, "middleware", "operations"]);
-    let operations = list_entries(read(document, &["paths"])).flat_map(|(_, item)| list_entries(item));
     let mut lacking = BTreeSet::new();
-    for (_, operation) in operations {
+    for operation in list_operations(document) {
         let id = read_text(operation, "operationId");
         let own = read(settings.get(id).unwrap_or(&Value::Null), &["scopeCheck"]);
         let demands = read_list(operation, "security").iter().flat_map(list_entries);
@@ -72,7 +71,7 @@ fn inspect_scopes(document: &Value, schemes: &Schemes<'_>, found: &mut Inspectio
             let scheme = schemes.find(name);
             let shared = read(scheme.settings, &["scopeCheck"]);
             if is_enabled(shared) && own.is_null() {
-                lacking.insert(format!("{EXTENSION}.middleware.operations.{}", Quoted(id)));
+                lacking.insert(locate_operation(id));
             } else if is_enabled(own) && shared.is_null() {
                 lacking.insert(locate_settings(&scheme));
             }
@@ -81,6 +80,17 @@ fn inspect_scopes(document: &Value, schemes: &Schemes<'_>, found: &mut Inspectio
     for path in lacking {
         found.record(false, &path, MESSAGE);
     }
+}
+
+fn list_operations(document: &Value) -> impl Iterator<Item = &Value> {
+    let items = list_entries(read(document, &["paths"]));
+    items
+        .flat_map(|(_, item)| list_entries(item))
+        .map(|(_, operation)| operation)
+}
+
+fn locate_operation(id: &str) -> String {
+    format!("{EXTENSION}.middleware.operations.{}", Quoted(id))
 }
 
 fn locate_settings(scheme: &Scheme<'_>) -> String {
@@ -287,13 +297,12 @@ fn inspect_identity(schemes: &Schemes<'_>, falls_back: bool, found: &mut Inspect
 
 fn inspect_middleware(document: &Value, found: &mut Inspection) {
     let middleware = read(document.get(EXTENSION).unwrap_or(&Value::Null), &["middleware"]);
-    let operations = list_entries(read(document, &["paths"])).flat_map(|(_, item)| list_entries(item));
-    let ids: BTreeSet<&str> = operations
-        .map(|(_, operation)| read_text(operation, "operationId"))
+    let ids: BTreeSet<&str> = list_operations(document)
+        .map(|operation| read_text(operation, "operationId"))
         .collect();
     for (id, settings) in list_entries(read(middleware, &["operations"])) {
         if !ids.contains(id.as_str()) {
-            let path = format!("{EXTENSION}.middleware.operations.{}", Quoted(id));
+            let path = locate_operation(id);
             let message = "no operation in paths has this operationId, so Tyk ignores these settings; use one id in both places";
             let is_slip =
                 is_enabled(read(settings, &["scopeCheck"])) || find_protective(id, settings).is_some();

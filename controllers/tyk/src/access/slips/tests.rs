@@ -96,6 +96,11 @@ fn a_misspelt_or_misplaced_key_of_the_authentication_is_a_slip() {
         ),
         ("allowedValues", "alowedValues", "role.alowedValues: "),
         (
+            "{role: ",
+            "{team: {type: contains, alowedValues: [hunter2]}, role: ",
+            "team.alowedValues: ",
+        ),
+        (
             "{enabled: true, name: Authorization}",
             "{enabled: true}\n          name: X-Token",
             "token.name: ",
@@ -165,6 +170,29 @@ fn the_check_of_a_sibling_or_of_the_scheme_excuses_no_slip_of_an_operation() {
     }
     let twice = format!("{check}, scopeChek: {{enabled: true}}");
     assert_accepted(SCOPES, &[(check, &twice)], Some("editAll.scopeChek: "));
+}
+
+#[test]
+fn the_check_of_one_key_excuses_no_slip_of_another() {
+    for (check, slip) in [
+        ("enableClientCertificate: true", "enableClientCertifcate: true"),
+        (
+            "signatureValidation: {enabled: true}",
+            "signatureValidaton: {enabled: true}",
+        ),
+    ] {
+        let key = "{type: apiKey, in: header, name: Authorization}";
+        let schemes = format!("{{a: {{enabled: true, {check}}}, b: {{enabled: true, {slip}}}}}");
+        let document = format!(
+            "security: [{{a: [], b: []}}]\ncomponents: {{securitySchemes: {{a: {key}, b: {key}}}}}\n\
+             x-tyk-api-gateway: {{server: {{authentication: {{enabled: true, securitySchemes: {schemes}}}}}}}"
+        );
+        assert_slip(
+            &document,
+            &[],
+            &format!("b.{}: ", slip.split_once(':').unwrap().0),
+        );
+    }
 }
 
 #[test]

@@ -1,7 +1,6 @@
 //! TLS of the data plane: certificates of the store or of a document, by the name that the client asks for.
 
 use std::{
-    cmp::Reverse,
     collections::HashMap,
     fmt, io,
     sync::{Arc, PoisonError, RwLock},
@@ -50,27 +49,24 @@ fn by_name<'a>(entries: impl Iterator<Item = &'a Entry>) -> HashMap<String, Arc<
     names
 }
 
-/// Lists the certificates of a port in the order of its APIs: those without a domain last, and long listen paths first.
+/// Lists the certificates of a port in the order of its APIs' files, which is that of their ids.
 fn list_certificates(state: &State, port: Option<u16>) -> Vec<Entry> {
-    let mut apis: Vec<_> = state
+    let apis = state
         .loaded
         .values()
-        .filter(|api| api.file.definition.port == port)
-        .collect();
-    apis.sort_by_key(|api| (api.file.definition.domain.is_empty(), Reverse(api.listen.length)));
+        .filter(|api| api.file.definition.port == port);
     let find = |text: &str| match text.contains("-----BEGIN ") {
         true => certificate::read(text.as_bytes(), "").ok(),
         false => state.certificates.entries.get(text).cloned(),
     };
-    apis.into_iter()
-        .flat_map(|api| {
-            list(
-                &api.file.definition.extension,
-                "/server/customDomain/certificates",
-            )
-        })
-        .filter_map(|entry| find(entry.as_str()?))
-        .collect()
+    apis.flat_map(|api| {
+        list(
+            &api.file.definition.extension,
+            "/server/customDomain/certificates",
+        )
+    })
+    .filter_map(|entry| find(entry.as_str()?))
+    .collect()
 }
 
 impl Served {

@@ -281,7 +281,7 @@ fn every_reason_of_classes_gateways_and_routes_has_its_series() {
 }
 
 /// Events of the controllers, and of the framework below them.
-const TYK_EVENTS: [&str; 13] = [
+const TYK_EVENTS: [&str; 14] = [
     "UnknownField",
     "AcceptedRemoved",
     "ConnectedRemoved",
@@ -292,6 +292,7 @@ const TYK_EVENTS: [&str; 13] = [
     "StatusTruncated",
     "ReconcileFailed",
     outcome::CERT_UPLOAD_FAILED,
+    outcome::RENEWAL_BLOCKED,
     outcome::DELETION_FAILED,
     outcome::CLEANUP_BLOCKED,
     outcome::DRIFT_MENDED,

@@ -100,14 +100,17 @@ impl Handshakes {
     }
 
     /// Waits until Tyk serves embedded certificates for a Gateway. Until then, the old documents of its routes supply them.
-    pub(super) async fn await_embedded(&self, gateway: &Key) {
+    /// Returns whether it does.
+    pub(super) async fn await_embedded(&self, gateway: &Key) -> bool {
         let owner = gateway.to_port_owner();
         let is_served = |answers: &TykAnswers| {
             answers.ports.get(gateway).is_some_and(|ports| ports.is_embedded)
                 && !answers.faults.contains_key(&owner)
         };
         let mut answers = self.answers.subscribe();
-        drop(tokio::time::timeout(HANDOVER, answers.wait_for(is_served)).await);
+        tokio::time::timeout(HANDOVER, answers.wait_for(is_served))
+            .await
+            .is_ok()
     }
 
     /// Returns the listeners of a Gateway or ListenerSet with Programmed as Tyk has confirmed it, and adjusts the report of

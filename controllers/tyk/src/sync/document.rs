@@ -103,11 +103,7 @@ impl PackedApi {
 
     /// Packs a document that a member shows, so that another one gets it unchanged.
     pub(super) fn of_copy(id: &str, mut document: Value) -> Self {
-        if let Some(root) = document.as_object_mut() {
-            // Tyk adds its own address here.
-            root.remove("servers");
-        }
-        remove_derived_operations(&mut document);
+        remove_additions(&mut document);
         let source = DocumentSource::Copy(canonical(&document).into());
         let id = id.to_owned();
         Self::new(&OasApi { id, document }, source)
@@ -275,6 +271,15 @@ pub(super) fn render(api: &PackedApi, owner: &Owner, here: &str, nonce: u32) -> 
     stamp(unpacked, owner).document
 }
 
+/// Removes what Tyk adds when it shows a document.
+pub(super) fn remove_additions(document: &mut Value) {
+    if let Some(root) = document.as_object_mut() {
+        // Tyk adds its own address here.
+        root.remove("servers");
+    }
+    remove_derived_operations(document);
+}
+
 /// Tyk shows an operation whose key is a pattern once more, with a parameter in place of the pattern. If that one were written,
 /// its middleware would apply to other paths.
 fn remove_derived_operations(document: &mut Value) {
@@ -312,7 +317,7 @@ fn remove_derived_operations(document: &mut Value) {
 }
 
 /// Leaves out embedded certificates, which hold keys.
-fn list_certificates(document: &Value) -> Vec<String> {
+pub(super) fn list_certificates(document: &Value) -> Vec<String> {
     let entries = part(document, CERTIFICATES).and_then(Value::as_array);
     let entries = entries.into_iter().flatten().filter_map(Value::as_str);
     entries
@@ -340,7 +345,7 @@ pub(super) fn keep_certificates(
     Some(PackedApi::from(unpacked).with_attached(api.attached.clone()))
 }
 
-fn part<'v>(document: &'v Value, pointer: &str) -> Option<&'v Value> {
+pub(super) fn part<'v>(document: &'v Value, pointer: &str) -> Option<&'v Value> {
     document.get(EXTENSION)?.pointer(pointer)
 }
 
@@ -358,7 +363,7 @@ pub(super) fn shown_digest(document: &Value) -> u128 {
     short(&digest(document)).unwrap_or_default()
 }
 
-fn is_internal(document: &Value) -> bool {
+pub(super) fn is_internal(document: &Value) -> bool {
     part(document, "/info/state/internal") == Some(&Value::Bool(true))
 }
 

@@ -33,7 +33,7 @@ pub fn translate_port(
 ) -> OasApi {
     let id = identify_port(ports, plan);
     let org = &ports.connection.org;
-    // The pattern matches no path. With so short a path, the API comes last, so its certificates win.
+    // The pattern matches no path.
     let path = format!("/{{p{}:a^/}}", id.trim_start_matches(ID));
     let name_certificate = |used: &CertificateUse| match ports.is_embedded {
         true => embed(used),

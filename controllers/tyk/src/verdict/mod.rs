@@ -10,6 +10,7 @@ mod base;
 mod changes;
 mod connection;
 pub mod gate;
+mod kept_certificates;
 mod limits;
 pub mod partner;
 pub mod ranked;
@@ -34,6 +35,7 @@ pub use api_plan::{ApiPlan, CertificateUse, OperationPlan, Operations, StaticRed
 pub use base::BaseDocument;
 pub use changes::Changes;
 pub use connection::{Connection, FleetSettings, Mode};
+pub use kept_certificates::KeptCertificates;
 pub(crate) use standby::UnplannedLeaf;
 pub use standby::{Spared, Standby, UnplannedLeaves};
 pub(crate) use target::NO_ENDPOINTS;
@@ -299,6 +301,8 @@ pub struct RouteVerdict {
     /// [`Disposition::Keep`], these are the hosts and paths that the route still has, that no other route took, and that a
     /// valid listener still serves. The Gateway's other APIs are removed. These ids are never created.
     pub keep: BTreeMap<Key, BTreeSet<String>>,
+    /// The certificates of those that need one from Tyk's store.
+    pub kept_certificates: Box<[KeptCertificates]>,
     /// The route keeps APIs on a Gateway whose context is missing or invalid.
     pub is_held: bool,
     /// The replacements for kept APIs that must not stay open.
@@ -314,6 +318,7 @@ impl RouteVerdict {
     pub(crate) fn has_same_apis(&self, other: &Self) -> bool {
         self.apis == other.apis
             && self.keep == other.keep
+            && self.kept_certificates == other.kept_certificates
             && self.standbys == other.standbys
             && self.unplanned == other.unplanned
     }

@@ -45,6 +45,7 @@ mod protection_changes;
 mod providers;
 mod refusals;
 mod releases;
+mod renewals;
 mod s3;
 mod scopes;
 mod sessions;

@@ -23,18 +23,18 @@ use super::{
 use crate::{tyk_gateway::Given, tyk_objects::route_named};
 
 pub(super) const KEPT: &str = "Invalid: Tyk keeps what it had for this listener until you repair this";
-const HOSTS: [&str; 3] = ["a.shop.test", "b.shop.test", "c.shop.test"];
+pub(super) const HOSTS: [&str; 3] = ["a.shop.test", "b.shop.test", "c.shop.test"];
 
-fn embedded() -> Value {
+pub(super) fn embedded() -> Value {
     json!({"embedCertificates": true})
 }
 
-fn stored() -> Value {
+pub(super) fn stored() -> Value {
     json!({"noDefaultCertificate": true})
 }
 
 /// Returns the settings for each way in which the given Tyk can hold a certificate.
-fn list_storages() -> Vec<Value> {
+pub(super) fn list_storages() -> Vec<Value> {
     if super::skips_on_5_13() {
         vec![stored()]
     } else {
@@ -67,16 +67,17 @@ pub(super) fn renew(site: &Operated) -> TlsClient {
     TlsClient::new(&authority, None)
 }
 
-fn add_route(site: &Operated, name: &str, host: Option<&str>) {
+pub(super) fn add_route(site: &Operated, name: &str, host: Option<&str>) {
     let mut route = route_named(name, "", &["/"]);
     route["spec"]["hostnames"] = json!(Vec::from_iter(host));
     route["spec"]["rules"][0]["backendRefs"][0]["name"] = json!("echo");
     put(site, route);
 }
 
-const HTTPS: &str = "[{name: https, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: cert}]}}]";
+pub(super) const HTTPS: &str =
+    "[{name: https, port: 443, protocol: HTTPS, tls: {certificateRefs: [{name: cert}]}}]";
 
-fn serve_https(site: &Operated) -> TlsClient {
+pub(super) fn serve_https(site: &Operated) -> TlsClient {
     let client = renew(site);
     set_listeners(site, HTTPS);
     add_route(site, "r", Some(HOSTS[0]));
@@ -85,7 +86,7 @@ fn serve_https(site: &Operated) -> TlsClient {
     client
 }
 
-fn visit(site: &Operated, client: &TlsClient, host: &str) -> String {
+pub(super) fn visit(site: &Operated, client: &TlsClient, host: &str) -> String {
     client.ask(site.https, host, &format!("{host}/"))
 }
 
@@ -284,40 +285,6 @@ fn an_empty_store_is_filled_while_tyk_still_has_its_cache() {
         site.empty_redis();
         await_text("1", || site.list_stored().len().to_string());
     });
-}
-
-#[test]
-fn a_paused_route_does_not_keep_a_renewal_from_any_host() {
-    for settings in list_storages() {
-        on_each_tyk(&settings, |site| {
-            let annotate = |name: &str, value: &str| json!({"metadata": {"annotations": {name: value}}});
-            site.server.edit(
-                "Gateway",
-                "infra",
-                "edge",
-                annotate("routewright.dev/allow-pause", "true"),
-            );
-            let old = serve_https(site);
-            for (name, host) in [("s", HOSTS[1]), ("t", HOSTS[2])] {
-                add_route(site, name, Some(host));
-                await_text("echo", || visit(site, &old, host));
-            }
-            for name in ["r", "s", "t"] {
-                site.server.edit(
-                    "HTTPRoute",
-                    "shop",
-                    name,
-                    annotate("routewright.dev/reconcile", "paused"),
-                );
-                let status = || site.server.get("HTTPRoute", "shop", name).unwrap()["status"].to_string();
-                await_text("true", || status().contains("Paused").to_string());
-            }
-            let new = renew(site);
-            for host in HOSTS {
-                await_text("echo", || visit(site, &new, host));
-            }
-        });
-    }
 }
 
 #[test]

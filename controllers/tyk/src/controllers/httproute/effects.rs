@@ -18,6 +18,7 @@ use super::{
     jobs::{build_removal_job, build_task_job, list_untouched, redact_errors},
     metadata::RouteMetadata,
     outcome::SyncResult,
+    renewals::{self, Renewer},
     standbys::{self, DueStandbys},
     succession,
     sync_plan::{Leftover, SyncPlan, TykTask, WantedApi},
@@ -276,7 +277,7 @@ impl RouteEffects {
         ))
     }
 
-    /// Runs the tasks concurrently, and then removes the leftovers one by one.
+    /// Runs the tasks concurrently, removes the leftovers one by one, and renews the certificates of kept APIs.
     async fn run_jobs(
         &self,
         slot: &Slot,
@@ -328,6 +329,17 @@ impl RouteEffects {
         }
         for leftover in &sync_plan.leftovers {
             Box::pin(self.remove_leftover(slot, plan, leftover, partners, &mut result)).await;
+        }
+        let kept = renewals::list_kept(&self.index, plan, &result);
+        if !kept.is_empty() {
+            let renewer = Renewer {
+                sync: &self.sync,
+                handshakes: &self.handshakes,
+                plan,
+                sync_plan,
+            };
+            let renewal = Box::pin(renewer.renew(kept, &mut result));
+            self.room.wait(slot, sync_plan.before.len(), renewal).await;
         }
         result
     }

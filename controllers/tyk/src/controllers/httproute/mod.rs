@@ -9,6 +9,7 @@ mod entries;
 mod jobs;
 mod metadata;
 pub mod outcome;
+mod renewals;
 mod standbys;
 mod succession;
 mod sync_plan;

@@ -21,7 +21,7 @@ use crate::{
     objects::Key,
     phrases::PROTECTED_PATH,
     sync::{Done, Trouble, refuses_document},
-    verdict::ParentVerdict,
+    verdict::{KeptCertificates, ParentVerdict},
 };
 
 /// Warning: a certificate is not in Tyk's store.
@@ -32,6 +32,8 @@ pub const DELETION_FAILED: &str = "DeletionFailed";
 pub const CLEANUP_BLOCKED: &str = "CleanupBlocked";
 /// Warning: APIs answer 500, because their documents in Tyk lack the protection that the route now has.
 pub const PATHS_CLOSED: &str = "PathsClosed";
+/// Warning: a kept API names an old certificate, which Tyk may show for other routes too.
+pub const RENEWAL_BLOCKED: &str = "RenewalBlocked";
 /// Normal: an API that Tyk had lost or changed is restored.
 pub const DRIFT_MENDED: &str = "DriftMended";
 
@@ -61,6 +63,8 @@ pub(super) struct SyncResult {
     failures: Vec<ErrorClass>,
     /// The certificates that Tyk answered about, and did not store.
     pub(super) certificate_faults: Vec<CertificateFault>,
+    /// Ids whose new document Tyk has refused, and whose last one may go on serving.
+    pub(super) refused_ids: BTreeSet<String>,
     pub(super) refused_document: Option<RefusedDocument>,
     /// Tyk's store of certificates fails for now.
     pub(super) awaits_store: bool,
@@ -92,7 +96,7 @@ impl SyncResult {
         known.1.push(message);
     }
 
-    fn record_failure(&mut self, error: &TykError) {
+    pub(super) fn record_failure(&mut self, error: &TykError) {
         self.is_fenced |= error.class == TykErrorClass::Fenced;
         self.failures.push(classify_error(error.class));
     }
@@ -103,6 +107,8 @@ impl SyncResult {
                 continue;
             };
             self.troubled.insert(write.api.id.to_string());
+            self.refused_ids
+                .extend(trouble.is_refusal().then(|| write.api.id.to_string()));
             if !matches!(trouble, Trouble::Failed(_)) {
                 self.unserved.insert(write.gateway.clone());
             }
@@ -177,6 +183,8 @@ impl SyncResult {
     pub(super) fn record_standbys(&mut self, due: &DueStandbys) {
         self.failures
             .extend(due.is_unsure.then_some(ErrorClass::Transient));
+        self.refused_ids
+            .retain(|id| due.apis.iter().all(|api| api.id != *id));
         let labels: BTreeSet<String> = due.apis.iter().map(|api| api.label.clone()).collect();
         if !labels.is_empty() {
             let message = format!(
@@ -187,6 +195,23 @@ impl SyncResult {
             self.closed
                 .extend(due.apis.iter().map(|api| (api.gateway.clone(), message.clone())));
             self.notes.push(build_warning(PATHS_CLOSED, message));
+        }
+    }
+
+    pub(super) fn record_held_renewal(&mut self, kept: &KeptCertificates, id: &str, route: &Key, why: &str) {
+        self.failures.push(ErrorClass::Transient);
+        let message = format!(
+            "{} keeps the API {id} with an old certificate, which other routes' hosts may show too: {why}; if this lasts, resume or repair the route",
+            route.route_title()
+        );
+        self.certificate_faults
+            .extend(kept.certificates.iter().map(|used| CertificateFault {
+                gateway: kept.gateway.clone(),
+                used: used.clone(),
+                why: message.clone(),
+            }));
+        if self.notes.iter().all(|note| note.reason != RENEWAL_BLOCKED) {
+            self.notes.push(build_warning(RENEWAL_BLOCKED, message));
         }
     }
 

@@ -54,7 +54,7 @@ use crate::{
     },
     translate::{identity_of, needs::DefinitionNeeds},
     verdict::{
-        ApiPlan, Spared,
+        ApiPlan, KeptCertificates, Spared,
         ranked::{Branch, Entrance, PathKind, PublicEntrance, Role, TykPort},
     },
 };
@@ -542,6 +542,10 @@ impl<'a> Matching<'a> {
         let (choice, claim) = (&kept.choice, host.claim(&kept.choice));
         let keep = |key: String| (Arc::clone(&host.parents), identify(&key), Some(claim.clone()));
         draft.unplanned.extend(kept.list_keys().into_iter().map(keep));
+        let ids = kept.list_keys().into_iter().map(|key| identify(&key));
+        draft
+            .kept_certificates
+            .extend(KeptCertificates::of(&host.frame, ids));
         // This plan is never written. It makes the claim.
         let leaf = kept.plan_leaf(&host.frame, &kept.key);
         draft.plans.push((leaf, claim.clone(), Arc::clone(&host.parents)));

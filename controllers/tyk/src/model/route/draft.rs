@@ -26,7 +26,9 @@ use crate::{
     },
     objects::{HttpRoute, Key},
     translate,
-    verdict::{ApiPlan, CertificateUse, Disposition, Mode, Notice, Spared, Standby, UnplannedLeaf},
+    verdict::{
+        ApiPlan, CertificateUse, Disposition, KeptCertificates, Mode, Notice, Spared, Standby, UnplannedLeaf,
+    },
 };
 
 /// The combined draft for all parents that name one Gateway.
@@ -38,6 +40,8 @@ pub(in crate::model) struct DraftGateway {
     pub(in crate::model) plans: Vec<(ApiPlan, Claim, Parents)>,
     /// The parents and ids of APIs that get no plan now, but stay while a parent keeps them and their claim is not lost.
     pub(in crate::model) unplanned: Vec<(Parents, String, Option<Claim>)>,
+    /// The present certificates of those APIs.
+    pub(in crate::model) kept_certificates: Vec<KeptCertificates>,
     /// The replacements for kept APIs that must not stay open.
     pub(in crate::model) standbys: Vec<(Standby, Claim, Parents)>,
     /// The kept APIs that serve rules, while the Gateway has no connection and so gets no standbys.

@@ -20,7 +20,7 @@ use crate::{
     },
     objects::Key,
     translate::identity,
-    verdict::{ApiPlan, Disposition, Dispositions, ParentVerdict, RouteVerdict, Spared},
+    verdict::{ApiPlan, Disposition, Dispositions, KeptCertificates, ParentVerdict, RouteVerdict, Spared},
 };
 
 /// How many dropped rules are listed: as many as a route has.
@@ -168,6 +168,7 @@ fn sort_out(
     let guards = gateway.guards.into_iter();
     let guards = guards.filter(|(_, parents)| decide(parents, None) != Disposition::Remove);
     verdict.apis.extend(guards.map(|(plan, _)| plan));
+    let mut certificates = gateway.kept_certificates;
     let mut seen = BTreeSet::new();
     for (plan, claim, parents) in gateway.plans {
         // Each match of a leaf has a copy of its plan.
@@ -177,10 +178,17 @@ fn sort_out(
             .map(|ranked| (plan.host.clone(), ranked.key.clone()));
         match decide(&parents, Some(&claim)) {
             Disposition::Serve if key.is_none_or(|key| seen.insert(key)) => verdict.apis.push(plan),
-            Disposition::Keep => _ = ids.insert(identity(&plan)),
+            Disposition::Keep => {
+                let id = identity(&plan);
+                certificates.extend(KeptCertificates::of(&plan, [id.clone()]));
+                ids.insert(id);
+            }
             Disposition::Serve | Disposition::Remove => {}
         }
     }
+    certificates.retain(|kept| kept.ids.iter().any(|id| ids.contains(id)));
+    certificates.extend(std::mem::take(&mut verdict.kept_certificates));
+    verdict.kept_certificates = certificates.into();
     let is_made = |offer: &Offer| decide(&offer.parents, offer.claim.as_ref()) != Disposition::Remove;
     offers.extend(gateway.offers.into_iter().filter(is_made));
     ids

@@ -64,7 +64,7 @@ async fn given_this_service_then_these_addresses() {
 }
 
 /// Events that follow from the objects alone; the others of the page are shown where they happen.
-const ELSEWHERE: [&str; 24] = [
+const ELSEWHERE: [&str; 25] = [
     // The scenario `field_slips` shows it on each kind.
     "UnknownField",
     // The framework's own, shown by its tests `adversity` and `status_lists`.
@@ -96,6 +96,8 @@ const ELSEWHERE: [&str; 24] = [
     "UnreachedOperations",
     // Shown by `tyk_extensions::limit_filters`.
     "SourceHidden",
+    // Shown by `tyk_extensions::renewals`.
+    "RenewalBlocked",
 ];
 
 /// Reason, objects, kind and name of the one that it is about, words of the message.

@@ -12,18 +12,28 @@ use crate::translate::{
     stamp::{HASH, OWNER},
 };
 
+const AMBIGUOUS: &str =
+    "the replicas of Tyk have different versions of it; edit them alike, or resume or repair the route";
+const UNSTAMPED: &str = "it has lost its key x-routewright-owner; put that back";
+
 /// What the replicas' copies of one kept API need.
 #[derive(Debug, PartialEq)]
 pub(crate) enum Renewal {
     Needless,
     /// Every replica gets this document.
     Due(Arc<PackedApi>),
-    /// The copies differ in more than their certificates, so one document would undo an edit.
-    Ambiguous,
+    /// A write could undo an edit. Has the reason and the remedy.
+    Blocked(&'static str),
 }
 
 /// `wanted` has the sorted ids of the certificates in Tyk's store.
 pub(crate) fn renew_copies(id: &str, mut shown: Vec<Value>, owner: &Owner, wanted: &[String]) -> Renewal {
+    if shown
+        .iter()
+        .any(|document| Owner::of(document).is_none() && is_outdated(document, wanted))
+    {
+        return Renewal::Blocked(UNSTAMPED);
+    }
     shown.retain(|document| is_owned_by(document, owner));
     if !shown.iter().any(|document| is_outdated(document, wanted)) {
         return Renewal::Needless;
@@ -33,7 +43,7 @@ pub(crate) fn renew_copies(id: &str, mut shown: Vec<Value>, owner: &Owner, wante
     let id = id.to_owned();
     match <[Value; 1]>::try_from(shown) {
         Ok([document]) => Renewal::Due(Arc::new(OasApi { id, document }.into())),
-        Err(_) => Renewal::Ambiguous,
+        Err(_) => Renewal::Blocked(AMBIGUOUS),
     }
 }
 
@@ -94,8 +104,13 @@ mod tests {
         let due = Renewal::Due(Arc::new(new.clone().into()));
         let edited = build(0, &["new"], "b");
         assert_eq!(judge("r", &[new.clone(), old.clone()]), due);
-        assert_eq!(judge("r", &[old.clone(), edited.clone()]), Renewal::Ambiguous);
+        assert_eq!(
+            judge("r", &[old.clone(), edited.clone()]),
+            Renewal::Blocked(AMBIGUOUS)
+        );
         assert_eq!(judge("r", &[new, edited]), Renewal::Needless);
+        let unstamped = renew_copies("id", vec![old.document.clone()], &owner("r"), &["new".into()]);
+        assert_eq!(unstamped, Renewal::Blocked(UNSTAMPED));
         assert_eq!(judge("stranger", &[old]), Renewal::Needless);
         assert_eq!(judge("r", &[]), Renewal::Needless);
         assert_eq!(judge("r", &[build(0, &[], "a")]), due);

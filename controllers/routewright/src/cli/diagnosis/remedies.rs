@@ -358,7 +358,7 @@ const ACCESS_STEPS: &[StepRow] = &[
 
 #[rustfmt::skip]
 const EVENT_STEPS: &[StepRow] = &[
-    ("RenewalBlocked", "", Plain, "Remove the cause that the message names, or resume or repair the route."),
+    ("RenewalBlocked", "", Plain, "Remove the cause that the message names. Routewright retries."),
     ("CertUploadFailed", "Redis", Plain, "Start Tyk's Redis, or let Tyk reach it. Routewright retries."),
     ("CertUploadFailed", "", Plain, "Renew the certificate, or delete its copy without a key from Tyk's store."),
     ("RedisDataLost", "", Plain, "Create the API keys that no TykSession holds again. If Redis has no volume yet, set spec.managed.redis.persistent."),

@@ -64,7 +64,7 @@ fn find_leaf(site: &Operated) -> Value {
     let found = documents.find(|one| {
         let url = one["x-tyk-api-gateway"]["upstream"]["url"].to_string();
         one["x-routewright-owner"]["route"]["name"] == "r"
-            && !url.contains("tyk://")
+            && !url.contains(".invalid")
             && one.pointer(CERTIFICATES).is_some()
     });
     found.unwrap()

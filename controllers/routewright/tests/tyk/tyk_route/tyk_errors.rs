@@ -14,6 +14,7 @@ everywhere!(
     what_cannot_be_deleted_is_an_event_and_does_not_touch_status,
     a_certificate_goes_into_the_store_before_the_api_that_names_it_and_stays_there,
     cert_upload_failed_is_an_event_and_the_api_is_written_all_the_same,
+    a_paused_api_gets_its_certificate_back_and_keeps_other_edits,
 );
 
 #[tokio::test(start_paused = true)]
@@ -175,6 +176,37 @@ async fn a_certificate_goes_into_the_store_before_the_api_that_names_it_and_stay
     bench.server.delete("HTTPRoute", "shop", "r");
     bench.settle().await;
     assert_eq!(bench.tyk.certificates(), 1);
+}
+
+async fn a_paused_api_gets_its_certificate_back_and_keeps_other_edits(place: Kind) {
+    const CERTIFICATES: &str = "/x-tyk-api-gateway/server/customDomain/certificates";
+    let mut bench = Bench::at(&place).await;
+    serve_https(&bench.server);
+    bench.server.create(route(&["/a"]));
+    let allow = json!({"metadata": {"annotations": {"routewright.dev/allow-pause": "true"}}});
+    bench.server.edit("Gateway", "infra", "edge", allow);
+    bench.settle().await;
+    bench.edit(json!({"metadata": {"annotations": {"routewright.dev/reconcile": "paused"}}}));
+    bench.settle().await;
+    let present = bench.tyk.at(URL)[&id("/a")]
+        .pointer(CERTIFICATES)
+        .unwrap()
+        .clone();
+    for (title, certificates) in [("restored", json!(["old"])), ("edited again", present.clone())] {
+        let mut document = bench.tyk.at(URL)[&id("/a")].clone();
+        document["info"]["title"] = json!(title);
+        *document.pointer_mut(CERTIFICATES).unwrap() = certificates;
+        bench.tyk.put(URL, document);
+        bench.tyk.load(URL);
+        if matches!(place, Kind::Tyk(_)) {
+            // The next check is five real minutes away.
+            bench.restart().await;
+        }
+        bench.retry().await;
+        let found = &bench.tyk.at(URL)[&id("/a")];
+        assert_eq!(found.pointer(CERTIFICATES), Some(&present));
+        assert_eq!(found["info"]["title"], title);
+    }
 }
 
 async fn cert_upload_failed_is_an_event_and_the_api_is_written_all_the_same(place: Kind) {

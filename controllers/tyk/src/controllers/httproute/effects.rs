@@ -552,9 +552,10 @@ impl<M: RouteKind> Effects<RouteController<M>> for RouteEffects {
         self.share_faults(route, &result, failing);
         // The Retry layer counts the failures and picks the delay.
         let retry = result.awaits_store.then_some(CERTIFICATE_RETRY);
+        let success = result.recheck.map_or(Outcome::Done, Outcome::RequeueAfter);
         let outcome = result
             .failure()
-            .map_or(Outcome::Done, |class| Outcome::Failed { class, retry });
+            .map_or(success, |class| Outcome::Failed { class, retry });
         Ok(RouteDone { result, outcome })
     }
 

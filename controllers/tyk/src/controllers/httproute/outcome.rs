@@ -4,6 +4,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
+    time::Duration,
 };
 
 use reconcile_kit::{Condition, ErrorClass, Note};
@@ -68,6 +69,8 @@ pub(super) struct SyncResult {
     pub(super) refused_document: Option<RefusedDocument>,
     /// Tyk's store of certificates fails for now.
     pub(super) awaits_store: bool,
+    /// When the route must run again although nothing has failed.
+    pub(super) recheck: Option<Duration>,
     /// This process has lost the right to write.
     pub(super) is_fenced: bool,
 }
@@ -201,7 +204,7 @@ impl SyncResult {
     pub(super) fn record_held_renewal(&mut self, kept: &KeptCertificates, id: &str, route: &Key, why: &str) {
         self.failures.push(ErrorClass::Transient);
         let message = format!(
-            "{} keeps the API {id} with an old certificate, which other routes' hosts may show too: {why}; if this lasts, resume or repair the route",
+            "{} keeps the API {id} with an old certificate, which other routes' hosts may show too: {why}",
             route.route_title()
         );
         self.certificate_faults

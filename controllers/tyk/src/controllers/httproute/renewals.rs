@@ -1,7 +1,7 @@
 //! Gives the APIs that Tyk keeps of a route the listeners' present certificates. Of several certificates for one name, Tyk
 //! shows that of its last API to every client of the port. So one kept API could hold a renewal back from other routes.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use super::{controller::RoutePlan, jobs::list_untouched, outcome::SyncResult, sync_plan::SyncPlan};
 use crate::{
@@ -13,6 +13,9 @@ use crate::{
     translate::{certificate_id, identity},
     verdict::{CertificateUse, KeptCertificates, PortDemand},
 };
+
+/// No drift check reads a kept API, and an edit in Tyk can bring an old certificate back.
+const RECHECK: Duration = Duration::from_secs(300);
 
 /// Lists the recorded APIs that stay as they are, and may name an entry of Tyk's store.
 pub(super) fn list_kept(index: &Index, plan: &RoutePlan, result: &SyncResult) -> Vec<KeptCertificates> {
@@ -73,6 +76,7 @@ pub(super) struct Renewer<'a> {
 
 impl Renewer<'_> {
     pub(super) async fn renew(&self, mut all: Vec<KeptCertificates>, result: &mut SyncResult) {
+        result.recheck = Some(RECHECK);
         all.sort_by(|a, b| a.connection.tyk().cmp(&b.connection.tyk()));
         for of_tyk in all.chunk_by(|a, b| a.connection.tyk() == b.connection.tyk()) {
             match self.find_outdated(of_tyk, result).await {
@@ -92,19 +96,23 @@ impl Renewer<'_> {
             .iter()
             .flat_map(|kept| kept.ids.iter().map(move |id| (id.as_str(), kept)))
             .collect();
+        let owner = &self.plan.owner;
         let mut outdated = Vec::new();
         for (id, kept) in by_id {
-            let answers = self.sync.read_copies(&kept.connection, id).await.into_iter();
-            let shown = answers.filter_map(Result::transpose).collect::<Result<_, _>>()?;
+            let answers = self.sync.read_copies(&kept.connection, id).await;
+            let failure = answers.iter().find_map(|answer| answer.as_ref().err().cloned());
+            let shown = answers.into_iter().flatten().flatten().collect();
             let wanted: Vec<String> = name_certificates(kept).into_keys().collect();
-            match renew_copies(id, shown, &self.plan.owner, &wanted) {
+            let renewal = renew_copies(id, shown, owner, &wanted);
+            if let Some(error) = failure {
+                if renewal != Renewal::Needless {
+                    result.record_held_renewal(kept, id, &owner.route, &error.message);
+                }
+                return Err(error);
+            }
+            match renewal {
                 Renewal::Needless => {}
-                Renewal::Ambiguous => result.record_held_renewal(
-                    kept,
-                    id,
-                    &self.plan.owner.route,
-                    "the replicas of Tyk have different versions of it",
-                ),
+                Renewal::Blocked(why) => result.record_held_renewal(kept, id, &owner.route, why),
                 Renewal::Due(renewed) => {
                     if wanted.is_empty() && !self.handshakes.await_embedded(&kept.gateway).await {
                         let why = "Tyk does not serve the embedded certificates yet";

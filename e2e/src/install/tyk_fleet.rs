@@ -43,7 +43,7 @@ pub fn use_marker(
     let probe = |host| json!({"scheme": "HTTP", "path": "/routewright-ready", "port": POD_PORT, "httpHeaders": [{"name": "Host", "value": host}]});
     let mut containers: Vec<Value> = vec![json!({"name": main, "lifecycle": delay,
         "startupProbe": {"httpGet": probe("routewright_started"), "periodSeconds": 1, "failureThreshold": 86_400},
-        "readinessProbe": {"httpGet": probe("routewright_ready"), "periodSeconds": 2, "successThreshold": 3}})];
+        "readinessProbe": {"httpGet": probe("routewright_ready"), "periodSeconds": 2, "successThreshold": 5}})];
     containers.extend(
         others
             .iter()

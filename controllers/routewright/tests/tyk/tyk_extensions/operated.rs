@@ -280,6 +280,16 @@ impl Operated {
         serde_json::from_str(&answer.body).unwrap()
     }
 
+    /// Replaces an API and reloads Tyk, as another client would.
+    pub(crate) fn replace_document(&self, document: &Value) {
+        let id = document["x-tyk-api-gateway"]["info"]["id"].as_str().unwrap();
+        let (target, body) = (format!("/tyk/apis/oas/{id}"), document.to_string());
+        let secret = [("x-tyk-authorization", SECRET)];
+        let answer = wire::send(self.address(), "PUT", &target, &secret, body.as_bytes());
+        assert_eq!(answer.status, 200, "{}", answer.body);
+        self.control("GET", "/tyk/reload/?block=true");
+    }
+
     pub(crate) fn list_documents(&self) -> Vec<Value> {
         self.control("GET", "/tyk/apis/oas")
             .as_array()

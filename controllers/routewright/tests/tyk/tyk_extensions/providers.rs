@@ -414,17 +414,7 @@ fn every_token_that_the_released_document_admits_is_admitted_as_the_same_user() 
         released[field] = scheme[field].take();
     }
     *scheme = released;
-    let target = format!("/tyk/apis/oas/{}", document["info"]["title"].as_str().unwrap());
-    let secret = [("x-tyk-authorization", "s3cret-credential")];
-    let answer = wire::send(
-        site.address(),
-        "PUT",
-        &target,
-        &secret,
-        document.to_string().as_bytes(),
-    );
-    assert_eq!(answer.status, 200, "{}", answer.body);
-    site.control("GET", "/tyk/reload/?block=true");
+    site.replace_document(&document);
     let before = list_users(&site);
 
     let admitted = before.iter().flatten().count();

@@ -7,14 +7,13 @@ use serde_json::{Value, json};
 
 use super::{
     holds::{add_pod, probe},
-    operated::{Operated, SECRET, Tyk, await_text, count_answers_during, on_each_tyk},
+    operated::{Operated, Tyk, await_text, count_answers_during, on_each_tyk},
     pki::{Authority, TlsClient},
     ports::{
         HOSTS, HTTPS, add_route, embedded, list_storages, put, renew, serve_https, set_listeners, stored,
         visit,
     },
     site::service,
-    wire,
 };
 use crate::tyk_gateway::Given;
 
@@ -73,17 +72,7 @@ fn find_leaf(site: &Operated) -> Value {
 fn edit_by_hand(site: &Operated) {
     let mut document = find_leaf(site);
     document["info"]["description"] = json!("by hand");
-    let id = document["x-tyk-api-gateway"]["info"]["id"].as_str().unwrap();
-    let (target, secret) = (format!("/tyk/apis/oas/{id}"), [("x-tyk-authorization", SECRET)]);
-    let answer = wire::send(
-        site.address(),
-        "PUT",
-        &target,
-        &secret,
-        document.to_string().as_bytes(),
-    );
-    assert_eq!(answer.status, 200, "{}", answer.body);
-    site.control("GET", "/tyk/reload/?block=true");
+    site.replace_document(&document);
 }
 
 #[test]
